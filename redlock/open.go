@@ -15,14 +15,6 @@ import (
 	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
-const (
-	// failoverAddr is the address that go-redis gives to a client from NewFailoverClient.
-	failoverAddr = "FailoverClient"
-	// failoverLag is how long a connection to a master under a Sentinel may live. Only a new connection finds the new
-	// master, and the old one may go on answering.
-	failoverLag = time.Second
-)
-
 // New returns a client that locks on your Redis clients, one for each master. It does no I/O.
 //
 // Use 3 or 5 masters: one of three may fail, or two of five. They must be independent of each other, not replicas or
@@ -104,7 +96,7 @@ func specOf(c redis.UniversalClient) (s spec, problem string) {
 	case *redis.Client:
 		opt := c.Options()
 		s = spec{client: c, options: opt}
-		if opt.Addr != failoverAddr {
+		if opt.Addr != redisnode.FailoverAddr {
 			s.address = opt.Network + ":" + opt.Addr
 		}
 		return s, ""
@@ -133,7 +125,7 @@ func connect(op string, config *clientConfig, specs []spec) (*Client, error) {
 	slotted := slices.ContainsFunc(specs, func(s spec) bool { return s.options == nil })
 	var lag time.Duration
 	if slices.ContainsFunc(specs, spec.isWatched) {
-		lag = failoverLag + config.timeout()
+		lag = redisnode.FailoverLag + config.timeout()
 	}
 	config.setGuard(len(specs), slotted, lag)
 	fleet := redisnode.Fleet{Guard: config.guard, Blind: config.warnBlind}
@@ -149,9 +141,7 @@ func (s spec) open(i int, config *clientConfig, fleet *redisnode.Fleet) node.Nod
 	case s.options == nil:
 		return redisnode.Over("master "+strconv.Itoa(i+1), s.client, config.timeout())
 	case s.isWatched():
-		opt := *s.options
-		opt.ConnMaxLifetime = failoverLag / 2 // the other half is for calls that still have to be sent
-		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), &opt, config.timeout())
+		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.options, config.timeout())
 	default:
 		return fleet.Open(s.options.Addr, s.options, config.timeout())
 	}

@@ -14,8 +14,9 @@ type Call struct {
 	Node int      // index of the node in the engine
 	To   Receiver // nil: only the call remembers the answer
 
-	state atomic.Uint32
-	vote  Vote
+	state  atomic.Uint32
+	reused atomic.Bool
+	vote   Vote
 }
 
 // The states of a call. A queued call becomes either sent (or sentFirst) or dropped, in one atomic step. So a dropped
@@ -80,4 +81,19 @@ func (c *Call) Fate() Fate {
 	default:
 		return Pending
 	}
+}
+
+// MarkReused records that the call depends on state that is older than the call: an existing connection, or an earlier
+// failure to connect.
+func (c *Call) MarkReused() { c.reused.Store(true) }
+
+// MayBeStale reports whether the call got no reply and was marked by MarkReused. Such a failure does not show that the
+// node is down now.
+func (c *Call) MayBeStale() bool { return c.reused.Load() && c.Fate() != Done }
+
+// Reconnector is a Node whose calls can fail because of a stale connection.
+type Reconnector interface {
+	// Reconnect makes the next calls wait for a new connection, unless the current one turns out to work. It does not
+	// block.
+	Reconnect()
 }

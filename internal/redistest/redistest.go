@@ -72,13 +72,21 @@ func Start(tb testing.TB, n int, args ...string) []*Server {
 // StartAt starts one server at an address. If by is given, this command starts it. StartAt does not wait.
 func StartAt(tb testing.TB, addr string, by []string, args ...string) *Server {
 	tb.Helper()
-	s := &Server{Addr: addr, tb: tb, argv: by, args: args}
+	s := newServer(tb, addr)
+	s.argv, s.args = by, args
+	s.Restart()
+	return s
+}
+
+// newServer returns a server that has no process yet.
+func newServer(tb testing.TB, addr string) *Server {
+	tb.Helper()
+	s := &Server{Addr: addr, tb: tb}
 	s.DB = redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 5 * time.Second})
 	tb.Cleanup(func() {
 		_ = s.DB.Close()
 		s.Kill()
 	})
-	s.Restart()
 	return s
 }
 

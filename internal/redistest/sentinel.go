@@ -16,6 +16,15 @@ import (
 // decide. It ends with the test.
 func StartSentinel(tb testing.TB, masters ...*Server) (addr string, sentinel *redis.SentinelClient) {
 	tb.Helper()
+	s := StartSentinelServer(tb, masters...)
+	sentinel = redis.NewSentinelClient(&redis.Options{Addr: s.Addr})
+	tb.Cleanup(func() { _ = sentinel.Close() })
+	return s.Addr, sentinel
+}
+
+// StartSentinelServer is StartSentinel for a Sentinel that the test freezes or kills. It cannot be restarted.
+func StartSentinelServer(tb testing.TB, masters ...*Server) *Server {
+	tb.Helper()
 	Require(tb)
 	port := FreePort(tb)
 	var conf strings.Builder
@@ -28,17 +37,11 @@ func StartSentinel(tb testing.TB, masters ...*Server) (addr string, sentinel *re
 	if err := os.WriteFile(file, []byte(conf.String()), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	cmd := exec.Command("redis-server", file, "--sentinel")
-	if err := cmd.Start(); err != nil {
+	s := newServer(tb, "127.0.0.1:"+port)
+	s.cmd = exec.Command("redis-server", file, "--sentinel")
+	if err := s.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
-	addr = "127.0.0.1:" + port
-	sentinel = redis.NewSentinelClient(&redis.Options{Addr: addr})
-	tb.Cleanup(func() {
-		_ = sentinel.Close()
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	Eventually(tb, "the Sentinel is up", func() bool { return sentinel.Ping(tb.Context()).Err() == nil })
-	return addr, sentinel
+	s.WaitUp()
+	return s
 }

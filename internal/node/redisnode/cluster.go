@@ -26,11 +26,12 @@ func (n *Node) spread() {
 	defer working.Wait()
 	defer l.fail(unsent(errClosed))
 	for l.rest() {
+		ctx, finish := n.withLoginTimeout(l.ctx) // the client logs in to load the map of slots
 		var addr string
 		var err error
 		for _, c := range l.next(maxQueue) {
 			if err == nil { // otherwise the cluster cannot be reached, so do not ask again for each call
-				addr, err = n.masterOf(c)
+				addr, err = n.masterOf(ctx, c)
 			}
 			if err != nil {
 				c.Answer(*l.unreached(err))
@@ -44,11 +45,12 @@ func (n *Node) spread() {
 			}
 			part.put(c)
 		}
+		finish()
 	}
 }
 
 // masterOf returns the address of the master for this call, or "" if the client is no cluster client.
-func (n *Node) masterOf(c *node.Call) (string, error) {
+func (n *Node) masterOf(ctx context.Context, c *node.Call) (string, error) {
 	of, is := n.client.(cluster)
 	if !is {
 		return "", nil
@@ -59,7 +61,7 @@ func (n *Node) masterOf(c *node.Call) (string, error) {
 	} else { // the call is not about one lock
 		key = c.Op.Guard.Record
 	}
-	master, err := of.MasterForKey(n.lane.ctx, key)
+	master, err := of.MasterForKey(ctx, key)
 	if err != nil {
 		return "", err
 	}

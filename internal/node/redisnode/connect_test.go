@@ -89,10 +89,30 @@ func TestATokenIsUsedByNewConnectionsOnly(t *testing.T) {
 		e.wantUp(t)
 		works()
 	}
+	p.wantListeners(t, 1)
+	_ = n.Close()
+	p.wantListeners(t, 0)
+}
+
+func (p *tokens) wantListeners(t *testing.T, want int) {
+	t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.listeners) != 0 {
-		t.Errorf("%d subscriptions are left", len(p.listeners))
+	if len(p.listeners) != want {
+		t.Errorf("%d subscriptions, want %d", len(p.listeners), want)
+	}
+}
+
+func TestCredentials_ResubscribesAfterError(t *testing.T) {
+	p := &tokens{password: "one"}
+	s := &credentialStream{provider: p}
+	for _, want := range []string{"one", "two"} {
+		if _, password, err := s.latest(t.Context()); password != want || err != nil {
+			t.Errorf("password %q, %v, want %q", password, err, want)
+		}
+		p.wantListeners(t, 1)
+		p.password = "two"
+		p.listeners[0].OnError(errors.New("renewal failed"))
 	}
 }
 
@@ -187,15 +207,18 @@ func TestADistantServerIsReached(t *testing.T) {
 	}
 }
 
+// handshakeReplies has the least that a server must answer, by command.
+var handshakeReplies = map[string]string{
+	"hello": "-ERR unknown command\r\n", "select": "+OK\r\n", "eval": "+\r\n", "ping": "+PONG\r\n",
+	"subscribe": "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n",
+}
+
 // distant serves a connection over which each step takes this long.
 func distant(conn net.Conn, step time.Duration) {
 	defer conn.Close()
 	time.Sleep(step)
 	for in := bufio.NewScanner(conn); in.Scan(); {
-		answer := map[string]string{
-			"hello": "-ERR unknown command\r\n", "select": "+OK\r\n", "eval": "+\r\n", "ping": "+PONG\r\n",
-			"subscribe": "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n",
-		}[strings.ToLower(in.Text())]
+		answer := handshakeReplies[strings.ToLower(in.Text())]
 		if answer != "" {
 			time.Sleep(step)
 			_, _ = io.WriteString(conn, answer)

@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"net"
+	"net/http/httptrace"
+	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,28 +22,55 @@ const redial = 100 * time.Millisecond
 // attempts is how many attempts to connect to one node may be under way.
 const attempts = 4
 
+// discoveryTimeout limits the search for a master's address, by DNS or through Sentinels. With its default options,
+// go-redis takes 45 s to give up on a hung Sentinel, and starts over if it is interrupted.
+const discoveryTimeout = 2 * time.Minute
+
+var errSentinel = errors.New("no answer from the Sentinel, or from the address that it names: check the Sentinels")
+
 // dialer makes connections, one at a time.
 type dialer struct {
 	dial          func(ctx context.Context, network, addr string) (net.Conn, error)
 	secure        *tls.Config // nil: no TLS, or the user's dialer does it
 	network, addr string
 	limit         time.Duration
-	reach         time.Duration // the limit of dial
-	slots         chan struct{} // one for each attempt under way, as a dialer may go on when nobody waits any more
+	reach         time.Duration // the limit of dial, without discovery
+
+	inFlight           atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
+	dialing, resolving atomic.Bool
 }
 
 // newDialer returns the dialer for a client with these options.
 func newDialer(opt *redis.Options, limit time.Duration) *dialer {
 	d := &dialer{
 		network: cmp.Or(opt.Network, "tcp"), addr: opt.Addr, // go-redis has the same default
-		dial: opt.Dialer, limit: limit, reach: limit, slots: make(chan struct{}, attempts),
+		dial: opt.Dialer, limit: limit, reach: limit,
 	}
 	if d.dial == nil {
 		d.dial, d.secure = (&net.Dialer{}).DialContext, opt.TLSConfig
-	} else if opt.TLSConfig != nil {
-		d.reach = 2 * limit // for TCP and TLS
+		return d
+	}
+	if opt.TLSConfig != nil {
+		d.reach += limit
+	}
+	if _, err := netip.ParseAddrPort(d.addr); err != nil {
+		d.reach += limit // for a DNS lookup that the user's dialer does not report
 	}
 	return d
+}
+
+// stalled returns the error for a connection that takes too long, by the step that it is in.
+func (d *dialer) stalled() error {
+	switch {
+	case !d.dialing.Load():
+		return errSlowLogin
+	case d.addr == FailoverAddr:
+		return errSentinel
+	case d.resolving.Load():
+		return fmt.Errorf("the DNS lookup for %s timed out: check the name server", d.addr)
+	default:
+		return errNoAnswer
+	}
 }
 
 // open makes a connection. Each step may take the full limit.
@@ -78,32 +110,70 @@ type dialled struct {
 	err  error
 }
 
-// race connects. While no attempt has succeeded or failed, it starts more of them. It returns the first result.
+// race connects. While no attempt has succeeded or failed, it starts more of them. It returns the first result. Only the
+// first attempt is given time for discovery.
 func (d *dialer) race(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.reach) // ends the other attempts too
+	d.resolving.Store(false)
+	d.dialing.Store(true)
+	defer d.dialing.Store(false)
+	ctx, cancel := context.WithCancel(ctx) // ends the other attempts too
 	defer cancel()
+	deadline := time.NewTimer(d.reach)
+	defer deadline.Stop()
 	results := make(chan dialled)
 	ticks := time.NewTicker(redial)
 	defer ticks.Stop()
-	for {
-		select {
-		case d.slots <- struct{}{}:
-			go d.attempt(ctx, results)
-		default: // enough attempts are under way
+	for first := true; ; {
+		switch {
+		case d.inFlight.Load() == attempts, d.resolving.Load():
+		case first:
+			first = false
+			d.inFlight.Add(1)
+			go d.attempt(d.allowDiscovery(ctx, deadline), discoveryTimeout, results)
+		default:
+			d.inFlight.Add(1)
+			go d.attempt(ctx, d.reach, results)
 		}
 		select {
 		case r := <-results:
 			return r.conn, r.err
 		case <-ticks.C:
+		case <-deadline.C:
+			return nil, d.stalled()
 		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+			return nil, ctx.Err()
 		}
 	}
 }
 
-func (d *dialer) attempt(ctx context.Context, results chan<- dialled) {
-	defer func() { <-d.slots }()
-	conn, err := d.dial(ctx, d.network, d.addr)
+// allowDiscovery returns a context for dial, and postpones deadline while that dial looks for the master's address.
+func (d *dialer) allowDiscovery(ctx context.Context, deadline *time.Timer) context.Context {
+	if d.addr == FailoverAddr { // go-redis does not report when the Sentinel has answered
+		deadline.Reset(discoveryTimeout)
+		return ctx
+	}
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ // package net calls these hooks for any dial
+		DNSStart: func(httptrace.DNSStartInfo) {
+			d.resolving.Store(true)
+			deadline.Reset(discoveryTimeout)
+		},
+		DNSDone: func(httptrace.DNSDoneInfo) {
+			d.resolving.Store(false)
+			deadline.Reset(d.reach)
+		},
+	})
+}
+
+// attempt dials once. It reports no result if it times out, as an earlier attempt may still succeed.
+func (d *dialer) attempt(ctx context.Context, timeout time.Duration, results chan<- dialled) {
+	defer d.inFlight.Add(-1)
+	began := time.Now()
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := d.dial(limited, d.network, d.addr)
+	if err != nil && time.Since(began) >= timeout {
+		return
+	}
 	select {
 	case results <- dialled{conn, err}:
 	case <-ctx.Done(): // another attempt was first, or it is too late

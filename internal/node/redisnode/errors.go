@@ -2,16 +2,23 @@ package redisnode
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// passing lists the error codes that mean "not now". All other errors need somebody to do something: grant a right,
-// change a password, or remove a key of another type.
-var passing = []string{
-	"LOADING", "BUSY", "TRYAGAIN", "MISCONF", "OOM", "READONLY", "CLUSTERDOWN", "MASTERDOWN", "NOREPLICAS",
-	"NOSCRIPT", "UNKILLABLE", "ERR max number of clients",
+// permanentReplies identifies the error replies that persist until the configuration or the input changes. All others
+// are retried, as proxies and managed services have their own ways to report a failover.
+//
+// They match anywhere in a reply: Redis 6 wraps an error inside a script, and proxies add prefixes.
+var permanentReplies = []string{
+	// Authentication.
+	"NOAUTH", "WRONGPASS", "DENIED", "invalid password", "without any password configured", "no password is set",
+	// ACL permissions, and commands that are disabled.
+	"NOPERM", "ACL failure", "The user executing the script", "unknown command", "Unknown Redis command",
+	// Invalid input: a key of another type, a cluster addressed as a single server, or a missing database.
+	"WRONGTYPE", "CROSSSLOT", "MOVED ", "DB index is out of range", "SELECT is not allowed",
 }
 
 // fromServer reports whether err is an error reply of the server, and whether it is permanent.
@@ -23,12 +30,5 @@ func fromServer(err error) (answered, permanent bool) {
 	if !errors.As(err, &reply) || errors.Is(err, redis.Nil) {
 		return false, false
 	}
-	// Before version 7, Redis wraps an error inside a script in a sentence of its own.
-	wrapped := strings.HasPrefix(reply.Error(), "ERR Error running script")
-	for _, code := range passing {
-		if strings.HasPrefix(reply.Error(), code) || wrapped && strings.Contains(reply.Error(), code) {
-			return true, false
-		}
-	}
-	return true, true
+	return true, slices.ContainsFunc(permanentReplies, func(s string) bool { return strings.Contains(reply.Error(), s) })
 }

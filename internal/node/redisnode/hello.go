@@ -57,7 +57,7 @@ func (h *hello) judge(server map[string]any, err error) error {
 	case h.spoke.Load():
 	case hungUp:
 		return fmt.Errorf("%w: %w", err, errTLS)
-	case h.secure && (notTLS || errors.Is(err, context.DeadlineExceeded)):
+	case h.secure && (notTLS || errors.Is(err, errNoAnswer) || errors.Is(err, context.DeadlineExceeded)):
 		return fmt.Errorf("%w: %w", err, errNoTLS)
 	}
 	return err

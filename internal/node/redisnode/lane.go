@@ -11,17 +11,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-const (
-	// maxQueue limits how many calls wait for a node. Beyond it, only releases and removals of tickets are accepted.
-	maxQueue = 4096
-	// pause is the time between two attempts to reach a node that is down.
-	pause = 100 * time.Millisecond
-	// interest is how long the lane tries to reach such a node after the last call for it.
-	interest = 10 * time.Second
-	// maxIdle is how long after the last call a connection is still used. After that, a firewall may have dropped it, and
-	// nobody would notice.
-	maxIdle = 30 * time.Second
-)
+// maxQueue limits how many calls wait for a node. Beyond it, only releases and removals of tickets are accepted.
+const maxQueue = 4096
 
 var (
 	errClosed   = errors.New("the client is closed")
@@ -34,30 +25,34 @@ var (
 // While there is no connection, the calls stay in the queue. So if the node is down, its calls were never sent, and none
 // is in doubt. Then the lane tries to reach the node in the background. Calls fail at once, so that nobody waits for it.
 type lane struct {
-	login  func(ctx context.Context) (conn, error)
-	limit  time.Duration   // the longest that an answer may take
-	idle   time.Duration   // how long after the last call a connection is still used
-	life   time.Duration   // the longest that it is used; 0: no limit
-	ctx    context.Context // ends with the lane
-	cancel context.CancelFunc
-	poke   chan struct{}
+	login    func(ctx context.Context) (conn, error)
+	stalled  func() error    // says what a slow login is waiting for
+	limit    time.Duration   // the longest that an answer may take
+	idle     time.Duration   // how long after the last call a connection is still used
+	life     time.Duration   // the longest that it is used; 0: no limit
+	failover bool            // a Sentinel names the master: followMaster replaces connections, not idle and life
+	ctx      context.Context // ends with the lane
+	cancel   context.CancelFunc
+	poke     chan struct{}
 
 	mu      sync.Mutex
 	queue   []*node.Call
 	down    *node.Vote // the answer to every call while the node is down
-	mending bool       // a new connection is being made for one that failed, and calls wait for it
 	lastPut time.Time  // when the last call came while the node was down
+	recheck bool       // the next calls must not depend on an earlier connection attempt or an unanswered connection
 
 	// Only for the goroutine:
-	wire  *wire        // nil: there is no connection
-	born  time.Time    // when it was made
-	sent  time.Time    // when the last call was sent over it
-	first bool         // the next batch may be the first over its connection
-	batch []*node.Call // its memory is used again
+	wire    *wire         // nil: there is no connection
+	pending *pendingLogin // nil: no login is in flight
+	born    time.Time     // when the login of wire began
+	failed  time.Time     // when the last login failed
+	sent    time.Time     // when the last call was sent over it
+	used    bool          // it has carried calls
+	batch   []*node.Call  // its memory is used again
 }
 
 func newLane(ctx context.Context, limit time.Duration, login func(ctx context.Context) (conn, error)) *lane {
-	l := &lane{login: login, limit: limit, idle: maxIdle, poke: make(chan struct{}, 1)}
+	l := &lane{login: login, stalled: func() error { return errNoAnswer }, limit: limit, idle: maxIdle, poke: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }
@@ -86,6 +81,9 @@ func (l *lane) enqueue(c *node.Call) *node.Vote {
 	}
 	if l.down != nil {
 		l.lastPut = time.Now()
+		if !l.down.Permanent {
+			c.MarkReused()
+		}
 		return l.down
 	}
 	if len(l.queue) >= maxQueue && c.Op.Kind != node.Release && c.Op.Kind != node.Leave {
@@ -98,22 +96,26 @@ func (l *lane) enqueue(c *node.Call) *node.Vote {
 // run serves the node until the lane's context ends.
 func (l *lane) run() {
 	defer l.fail(unsent(errClosed))
+	defer l.discardLogin()
 	defer l.disconnect()
 	for l.rest() {
 		switch {
 		case l.wire == nil:
 			l.connect()
-		case time.Since(l.sent) > l.idle, l.life > 0 && time.Since(l.born) > l.life:
+		case l.pending.finished():
+			_ = l.finishLogin() // on failure the old connection stays in use
+		case l.isExpired():
 			l.disconnect()
 		case l.wire.spent.Load():
-			l.reconnect()
+			l.replaceBroken()
 		case l.wire.stale.Load():
 			l.wire.sendAgain()
+		case l.failover && l.followMaster():
 		default:
 			if len(l.batch) > 1 { // otherwise the last caller was alone, and this one may be too
 				l.gather()
 			}
-			l.send()
+			l.send(false)
 		}
 	}
 }
@@ -147,80 +149,27 @@ func (l *lane) gather() {
 func (l *lane) wanted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.down != nil && time.Since(l.lastPut) > interest {
+	if l.down != nil && time.Since(l.lastPut) > reconnectWindow {
 		l.down = nil
 	}
-	return l.down != nil || len(l.queue) > 0 || l.wire != nil && (l.wire.spent.Load() || l.wire.stale.Load())
-}
-
-// reconnect replaces a connection. If it has failed while calls were in flight, the node may be down. Then other calls
-// do not wait for long.
-func (l *lane) reconnect() {
-	old := l.wire
-	l.disconnect()
-	if !old.failed {
-		l.connect()
-		return
-	}
-	l.mu.Lock()
-	l.mending = true
-	l.mu.Unlock()
-	timer := time.AfterFunc(l.limit/4, func() {
-		l.mu.Lock()
-		var queue []*node.Call
-		v := unsent(errNoAnswer)
-		if l.mending {
-			queue = l.giveUp(v)
-		}
-		l.mu.Unlock()
-		answer(queue, v)
-	})
-	defer timer.Stop()
-	l.connect()
-}
-
-// connect makes a connection, and sends the calls that have waited for it. If this fails, the node is down, and they
-// fail.
-func (l *lane) connect() {
-	c, err := l.login(l.ctx)
-	if err == nil {
-		now := time.Now()
-		l.wire, l.born, l.sent, l.first = newWire(l, c), now, now, true
-		l.mu.Lock()
-		l.down, l.mending = nil, false
-		l.mu.Unlock()
-		l.send()
-		return
-	}
-	l.fail(l.unreached(err))
-	select {
-	case <-time.After(pause):
-	case <-l.ctx.Done():
-	}
-}
-
-func (l *lane) disconnect() {
-	if l.wire != nil {
-		l.wire.close()
-		l.wire = nil
-	}
+	return l.down != nil || len(l.queue) > 0 || l.pending.finished() || l.wire != nil && (l.wire.spent.Load() || l.wire.stale.Load())
 }
 
 // fail answers the queued calls, and all later ones until the node is reached.
 func (l *lane) fail(v *node.Vote) {
 	l.mu.Lock()
-	queue := l.giveUp(v)
+	queue := l.markDown(v)
 	l.mu.Unlock()
 	answer(queue, v)
 }
 
-// giveUp marks the node as down, and returns the calls that must be answered with v. The caller holds mu.
-func (l *lane) giveUp(v *node.Vote) (queue []*node.Call) {
+// markDown marks the node as down, and returns the calls that must be answered with v. The caller holds mu.
+func (l *lane) markDown(v *node.Vote) (queue []*node.Call) {
 	if l.down == nil {
 		l.lastPut = time.Now()
 	}
 	queue = l.queue
-	l.queue, l.down, l.mending = nil, v, false
+	l.queue, l.down = nil, v
 	return queue
 }
 
@@ -230,24 +179,30 @@ func answer(calls []*node.Call, v *node.Vote) {
 	}
 }
 
-// send sends the next calls.
-func (l *lane) send() {
-	if batch := l.take(l.wire.room()); len(batch) > 0 {
-		l.sent = time.Now()
+// send sends the next calls, except those that were dropped. fresh means that they have waited for this connection.
+func (l *lane) send(fresh bool) {
+	room := l.wire.room()
+	queued, recheck := l.takeRecheck()
+	if recheck {
+		l.wire.pending.Wait() // the calls in flight show whether the connection works
+	}
+	if !fresh && l.wire.spent.Load() {
+		return
+	}
+	batch := slices.DeleteFunc(l.next(min(room, queued)), func(c *node.Call) bool {
+		if !fresh {
+			c.MarkReused()
+		}
+		if fresh || recheck || l.pending != nil { // it may have waited, so its round allows more time
+			return !c.SendFirst()
+		}
+		return !c.Send()
+	})
+	if len(batch) > 0 {
+		l.sent, l.used = time.Now(), true
 		l.wire.send(batch, false)
 		clear(batch) // otherwise answered calls would stay in memory
 	}
-}
-
-// take marks up to n calls of the queue as sent, and returns them. It leaves out dropped calls.
-func (l *lane) take(n int) []*node.Call {
-	send := (*node.Call).Send
-	if l.first {
-		send = (*node.Call).SendFirst
-	}
-	batch := slices.DeleteFunc(l.next(n), func(c *node.Call) bool { return !send(c) })
-	l.first = l.first && len(batch) == 0
-	return batch
 }
 
 // next removes up to n calls from the queue. The result is valid until the next call.

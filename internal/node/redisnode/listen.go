@@ -78,7 +78,7 @@ func (n *Node) start(l *listener) (stop func()) {
 	if n.lane.ctx.Err() != nil { // Serve may no longer wait for this one, but it only has to say that the client is closed
 		go l.run()
 	} else {
-		n.listeners.Go(l.run)
+		n.background.Go(l.run)
 	}
 	return l.stop
 }
@@ -134,24 +134,31 @@ func (l *listener) call(f func()) {
 
 // subscribe makes a connection, subscribes, and receives messages until this ends. It returns the reason.
 func (l *listener) subscribe() error {
-	client, ctx := l.node.client, l.ctx
-	if l.dialer == nil {
-		limited, cancel := context.WithTimeout(ctx, l.limit)
-		defer cancel()
-		ctx = limited
-	} else { // each step may take the full limit
-		s, err := l.node.open(l.ctx, l.dialer, l.node.opt)
+	var sub *redis.PubSub
+	open := func(ctx context.Context, client redis.UniversalClient) error {
+		sub = client.Subscribe(ctx) // without a channel it does no I/O, so that no error gets lost
+		err := sub.Subscribe(ctx, l.channel)
 		if err != nil {
-			return err
+			_ = sub.Close()
 		}
-		defer func() { _ = s.Close() }()
-		client = s.client
-	}
-	sub := client.Subscribe(ctx) // without a channel it does no I/O, so that no error gets lost
-	defer func() { _ = sub.Close() }()
-	if err := sub.Subscribe(ctx, l.channel); err != nil {
 		return err
 	}
+	if l.dialer == nil {
+		ctx, cancel := context.WithTimeout(l.ctx, l.limit)
+		defer cancel()
+		if err := open(ctx, l.node.client); err != nil {
+			return err
+		}
+		return l.hear(sub)
+	}
+	s, err := l.node.open(l.ctx, l.dialer, l.node.opt)
+	if err != nil {
+		return err
+	}
+	if err := l.node.handshake(l.ctx, s, func(ctx context.Context) error { return open(ctx, s.client) }); err != nil {
+		return err
+	}
+	defer func() { _ = s.Close() }()
 	return l.hear(sub)
 }
 

@@ -11,6 +11,11 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
+// maxLoginTimeout is the most to which slow logins raise the login timeout.
+const maxLoginTimeout = time.Minute
+
+var errSlowLogin = errors.New("the login timed out: check the credentials provider, OnConnect and the master")
+
 // session is a connection, and a client that has no other one.
 type session struct {
 	net.Conn
@@ -53,12 +58,58 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 	if err != nil {
 		return nil, n.hello.judge(nil, err)
 	}
-	if err := s.client.Ping(ctx).Err(); err != nil && (!greeted || !isAnswer(err)) {
-		_ = s.Close()
+	err = n.handshake(ctx, s, func(ctx context.Context) error {
+		if err := s.client.Ping(ctx).Err(); !greeted || !isAnswer(err) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	_ = s.SetDeadline(time.Time{}) // go-redis has set one
 	return newLine(s), nil
+}
+
+// handshake runs first, the first command on s, for which go-redis logs in. On failure it closes s.
+//
+// A user's credentials provider or OnConnect may hang and ignore its context, so first is abandoned when it times out.
+func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context.Context) error) error {
+	ctx, finish := n.withLoginTimeout(ctx)
+	defer finish()
+	result := make(chan error)
+	n.background.Go(func() {
+		err := first(ctx)
+		select {
+		case result <- err:
+			if err == nil {
+				return
+			}
+		case <-ctx.Done():
+		}
+		_ = s.Close()
+	})
+	select {
+	case err := <-result:
+		if err == nil || ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done():
+	}
+	_ = s.Conn.Close()
+	return errSlowLogin
+}
+
+// withLoginTimeout limits a login to one node timeout for each of its steps, or to twice the duration of the last login
+// if that is longer. A provider that is merely slow thus gets through, and one that hangs is retried ever less often.
+func (n *Node) withLoginTimeout(ctx context.Context) (_ context.Context, finish func()) {
+	const steps = 8
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, max(steps*n.lane.limit, min(2*time.Duration(n.lastLogin.Load()), maxLoginTimeout)))
+	return ctx, func() {
+		cancel()
+		n.lastLogin.Store(int64(time.Since(began)))
+	}
 }
 
 // private returns a client that has only this connection. It does not retry, and has no longer time limits than the
@@ -89,8 +140,8 @@ func (n *Node) private(opt *redis.Options, conn net.Conn) *redis.Client {
 		// Without the type, NewClient would look the host up, and could hang for two seconds.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone},
 	}
-	if opt.StreamingCredentialsProvider != nil {
-		o.CredentialsProviderContext = latest(opt.StreamingCredentialsProvider)
+	if n.credentials.provider != nil {
+		o.CredentialsProviderContext = n.credentials.latest
 	}
 	c := redis.NewClient(o)
 	c.AddHook(&n.hello)

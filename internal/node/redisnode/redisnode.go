@@ -4,6 +4,7 @@ package redisnode
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,6 +14,9 @@ import (
 
 // userPatience is how long Serve waits for a user's client, which has limits of its own.
 const userPatience = 100 * time.Millisecond
+
+// FailoverAddr is the address in the options of a client from redis.NewFailoverClient.
+const FailoverAddr = "FailoverClient"
 
 // Node is one Redis master.
 type Node struct {
@@ -24,13 +28,16 @@ type Node struct {
 	client redis.UniversalClient // the user's; nil if the node has its own connection
 
 	// For a node with its own connection:
-	opt    *redis.Options
-	dialer *dialer
-	fleet  *Fleet
-	hello  hello
+	opt         *redis.Options
+	dialer      *dialer
+	fleet       *Fleet
+	hello       hello
+	credentials credentialStream
 
-	mu        sync.Mutex // held by Listen and Serve, so that no listener is added while Serve waits for all
-	listeners sync.WaitGroup
+	lastLogin atomic.Int64 // how long it took, in ns
+
+	mu         sync.Mutex     // held by Listen and Serve, so that no listener is added while Serve waits for all
+	background sync.WaitGroup // listeners and handshakes
 }
 
 // Open returns a node with its own connection. It is made from opt, which Open does not change. limit is the longest
@@ -38,9 +45,10 @@ type Node struct {
 func (f *Fleet) Open(name string, opt *redis.Options, limit time.Duration) *Node {
 	mine := *opt
 	n := &Node{name: name, opt: &mine, dialer: newDialer(&mine, limit), fleet: f, patience: limit}
+	n.credentials.provider = opt.StreamingCredentialsProvider
 	n.hello.secure = opt.TLSConfig != nil
 	n.lane = newLane(context.Background(), limit, n.login)
-	n.lane.life = opt.ConnMaxLifetime
+	n.lane.stalled, n.lane.failover, n.lane.life = n.dialer.stalled, opt.Addr == FailoverAddr, opt.ConnMaxLifetime
 	if opt.ConnMaxIdleTime > 0 {
 		n.lane.idle = min(n.lane.idle, opt.ConnMaxIdleTime)
 	}
@@ -63,6 +71,9 @@ func (n *Node) String() string { return n.name }
 // Put queues the call.
 func (n *Node) Put(c *node.Call) { n.lane.put(c) }
 
+// Reconnect implements node.Reconnector.
+func (n *Node) Reconnect() { n.lane.reconnect() }
+
 // Serve runs the lane until ctx ends. Then it ends the listeners that are left. A user's client, dialer or credentials
 // provider may hang, so Serve does not wait long for it.
 func (n *Node) Serve(ctx context.Context) error {
@@ -70,7 +81,8 @@ func (n *Node) Serve(ctx context.Context) error {
 	go func() {
 		defer close(ended)
 		n.run()
-		n.listeners.Wait()
+		n.credentials.close()
+		n.background.Wait()
 	}()
 	<-ctx.Done()
 	n.mu.Lock()

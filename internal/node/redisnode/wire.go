@@ -42,8 +42,6 @@ type wire struct {
 	spent atomic.Bool  // the connection must be replaced
 	stale atomic.Bool  // there are calls in again
 	again []*node.Call // to send again, as the server has dropped their scripts; the reader's while calls are in flight
-
-	failed bool // calls got no answer; the reader's until it ends
 }
 
 func newWire(l *lane, c conn) *wire {
@@ -64,10 +62,10 @@ func (w *wire) room() int {
 // connection fails, the reader answers them.
 func (w *wire) send(calls []*node.Call, whole bool) {
 	w.pending.Add(len(calls))
-	for i, c := range calls {
+	for _, c := range calls {
 		command := w.writer.Command(c.Op, whole)
 		w.flight <- c
-		if i == 0 {
+		if len(w.flight) == 1 { // later calls must not postpone the timeout of this one
 			w.expect() // before anything is written, as this may hang
 		}
 		name, _ := command[0].(string)
@@ -113,7 +111,6 @@ func (w *wire) read() {
 	err := w.answer()
 	w.spend()
 	for c := range w.flight {
-		w.failed = true
 		c.Answer(node.Unanswered(w.lane.own(err)))
 		w.pending.Done()
 	}
@@ -164,6 +161,9 @@ func (w *wire) give(c *node.Call, v node.Vote) {
 	}
 	op := c.Op
 	if v.Verdict == node.Granted {
+		if op.Kind == node.Acquire {
+			w.cancelResends(op.Holder)
+		}
 		c.Answer(v)
 		c = &node.Call{Op: op}
 	}
@@ -172,6 +172,18 @@ func (w *wire) give(c *node.Call, v node.Vote) {
 	}
 	w.stale.Store(true)
 	w.lane.wake()
+}
+
+// cancelResends refuses the acquires of holder that wait to be sent again. A later one was granted, and they would move its
+// permit to another slot (I2).
+func (w *wire) cancelResends(holder string) {
+	w.again = slices.DeleteFunc(w.again, func(c *node.Call) bool {
+		if c.Op.Kind != node.Acquire || c.Op.Holder != holder {
+			return false
+		}
+		c.Answer(node.Vote{Verdict: node.Refused, Reason: node.Gone})
+		return true
+	})
 }
 
 // spend tells the lane to replace the connection.

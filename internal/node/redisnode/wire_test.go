@@ -85,3 +85,43 @@ func TestACallWhoseScriptIsMissingIsSentAgainBeforeTheConnectionIsClosed(t *test
 		}
 	})
 }
+
+func TestWire_LaterCallsDoNotPostponeTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, server := pipe(t)
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		for range 2 {
+			w.send([]*node.Call{call(nil, node.Verify, "x", "a")}, false)
+			time.Sleep(600 * time.Millisecond)
+		}
+		if !w.spent.Load() {
+			t.Error("the connection is still in use after the timeout of its first call")
+		}
+		w.close()
+	})
+}
+
+// The first acquire asks for another slot than the second, so sending it again would move the granted permit.
+func TestWire_DoesNotResendSupersededAcquire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, server := pipe(t)
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		var calls []*node.Call
+		for slot, holder := range []string{"a", "b", "a"} {
+			c := call(nil, node.Acquire, "x", holder)
+			c.Op.Primitive, c.Op.Permits, c.Op.Slot, c.Op.Exact = node.Semaphore, 3, slot, true
+			calls = append(calls, c)
+		}
+		w.send(calls, false)
+		_, _ = io.WriteString(server, "-NOSCRIPT\r\n-NOSCRIPT\r\n*3\r\n:1\r\n:7\r\n:2\r\n")
+		go w.close()
+		synctest.Wait()
+		_, _ = io.WriteString(server, "*3\r\n:1\r\n:8\r\n:1\r\n")
+		time.Sleep(time.Minute)
+		for i, want := range []node.Verdict{node.Refused, node.Granted, node.Granted} {
+			if v, _ := calls[i].Vote(); v.Verdict != want {
+				t.Errorf("call %d: %+v, want %v", i, v, want)
+			}
+		}
+	})
+}

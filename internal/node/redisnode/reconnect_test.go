@@ -1,0 +1,262 @@
+package redisnode
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http/httptrace"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/nodetest"
+)
+
+const nodeTimeout = 500 * time.Millisecond
+
+// pipeServer is a master in a synctest bubble that grants every operation. Its connections are numbered from 1.
+type pipeServer struct {
+	idleTimeout time.Duration // 0: none
+
+	dialDelay atomic.Int64 // ns
+	refuse    atomic.Bool
+	conns     atomic.Int32
+	dropped   atomic.Int32 // connections up to this one get no replies
+	lastUsed  atomic.Int32 // the connection of the last operation
+}
+
+func (s *pipeServer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	select {
+	case <-time.After(time.Duration(s.dialDelay.Load())):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if s.refuse.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	client, server := net.Pipe()
+	go s.serve(server, s.conns.Add(1))
+	return client, nil
+}
+
+func (s *pipeServer) serve(conn net.Conn, id int32) {
+	defer conn.Close()
+	replies := make(chan string, maxFlight) // a pipe has no buffer
+	defer close(replies)
+	go func() {
+		for reply := range replies {
+			_, _ = io.WriteString(conn, reply)
+		}
+	}()
+	for in := bufio.NewScanner(conn); in.Scan(); {
+		if s.idleTimeout > 0 {
+			_ = conn.SetReadDeadline(time.Now().Add(s.idleTimeout))
+		}
+		switch reply, known := handshakeReplies[in.Text()]; {
+		case id <= s.dropped.Load():
+		case known:
+			replies <- reply
+		case in.Text() == "evalsha":
+			s.lastUsed.Store(id)
+			replies <- ":1\r\n"
+		}
+	}
+}
+
+func (s *pipeServer) open(t *testing.T, opt redis.Options) served {
+	t.Helper()
+	if opt.Addr == "" {
+		opt.Addr = "127.0.0.1:1"
+	}
+	if opt.Dialer == nil {
+		opt.Dialer = s.dial
+	}
+	return serve(t, new(Fleet).Open("master", &opt, nodeTimeout))
+}
+
+func verify(n node.Node) error { return nodetest.Ask(n, op(node.Verify, "x", "a")).Err }
+
+// wantReply checks that a call succeeds within d.
+func wantReply(t *testing.T, n node.Node, d time.Duration) {
+	t.Helper()
+	began := time.Now()
+	if err := verify(n); err != nil || time.Since(began) > d {
+		t.Fatalf("after %v: %v, want a reply within %v", time.Since(began), err, d)
+	}
+}
+
+func TestReconnect(t *testing.T) {
+	for name, makeStale := range map[string]func(s *pipeServer, n node.Node){
+		"silently dropped connection": func(s *pipeServer, n node.Node) {
+			_ = verify(n)
+			s.dropped.Store(1)
+		},
+		"remembered failure": func(s *pipeServer, n node.Node) {
+			s.refuse.Store(true)
+			_ = verify(n)
+			s.refuse.Store(false)
+		},
+		"login from before the recovery": func(s *pipeServer, n node.Node) {
+			s.dropped.Store(2)
+			_ = verify(n)
+			time.Sleep(2 * reconnectDelay)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := new(pipeServer)
+				n := s.open(t, redis.Options{})
+				makeStale(s, n)
+				c := call(nil, node.Verify, "x", "a")
+				n.Put(c)
+				synctest.Wait()
+				if !c.MayBeStale() {
+					t.Error("the call does not count as stale")
+				}
+				n.Reconnect()
+				wantReply(t, n, nodeTimeout)
+			})
+		})
+	}
+}
+
+func TestConnect_IdleClientStaysDisconnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &pipeServer{idleTimeout: time.Second}
+		n := s.open(t, redis.Options{})
+		wantReply(t, n, 0)
+		time.Sleep(time.Minute)
+		if got := s.conns.Load(); got != 2 {
+			t.Errorf("%d connections, want 2", got)
+		}
+		wantReply(t, n, 0)
+	})
+}
+
+func TestLogin_RecoversFromHang(t *testing.T) {
+	for name, options := range map[string]func(hangOnce func()) redis.Options{
+		"credentials": func(hangOnce func()) redis.Options {
+			return redis.Options{CredentialsProvider: func() (string, string) { hangOnce(); return "", "" }}
+		},
+		"OnConnect": func(hangOnce func()) redis.Options {
+			return redis.Options{OnConnect: func(context.Context, *redis.Conn) error { hangOnce(); return nil }}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var hung atomic.Bool
+				n := new(pipeServer).open(t, options(func() {
+					if !hung.Swap(true) {
+						<-t.Context().Done()
+					}
+				}))
+				if err := verify(n); !errors.Is(err, errSlowLogin) {
+					t.Errorf("during the hang: %v", err)
+				}
+				time.Sleep(5 * nodeTimeout)
+				wantReply(t, n, 0)
+
+				hung.Store(false)
+				e, _ := listen(t, n, nil)
+				if err := e.wantDown(t); !errors.Is(err, errSlowLogin) {
+					t.Errorf("the subscription: %v", err)
+				}
+				e.wantUp(t)
+			})
+		})
+	}
+}
+
+func TestLogin_SlowProviderGetsThrough(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(pipeServer).open(t, redis.Options{CredentialsProvider: func() (string, string) {
+			time.Sleep(12 * nodeTimeout)
+			return "", ""
+		}})
+		_ = verify(n)
+		time.Sleep(18 * nodeTimeout)
+		wantReply(t, n, 0)
+	})
+}
+
+func TestDial_SlowLookupFinishes(t *testing.T) {
+	for _, lookup := range []time.Duration{3 * nodeTimeout, 10 * nodeTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			s := new(pipeServer)
+			n := s.open(t, redis.Options{Addr: "master.test:1", Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+					trace.DNSStart(httptrace.DNSStartInfo{})
+					defer trace.DNSDone(httptrace.DNSDoneInfo{})
+				}
+				return s.dial(ctx, network, addr)
+			}})
+			s.dialDelay.Store(int64(lookup))
+			if lookup > 4*nodeTimeout {
+				if err := verify(n); err == nil || !strings.Contains(err.Error(), "DNS lookup for master.test") {
+					t.Errorf("during the lookup: %v", err)
+				}
+				time.Sleep(lookup)
+			}
+			wantReply(t, n, lookup)
+		})
+	}
+}
+
+func TestSentinel_IdleClientAsksBeforeItSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		s.dialDelay.Store(int64(time.Millisecond))
+		n := s.open(t, redis.Options{Addr: FailoverAddr})
+		for i := range int32(3) {
+			wantReply(t, n, time.Millisecond)
+			if got := s.lastUsed.Load(); got != i+1 {
+				t.Errorf("call %d used connection %d", i+1, got)
+			}
+			time.Sleep(FailoverLag)
+		}
+	})
+}
+
+func TestSentinel_KeepsConnectionUntilReplacementIsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		n := s.open(t, redis.Options{Addr: FailoverAddr})
+		wantReply(t, n, 0)
+		time.Sleep(time.Hour)
+
+		s.refuse.Store(true) // all Sentinels are dead
+		wantReply(t, n, 0)
+		s.refuse.Store(false)
+		time.Sleep(FailoverLag)
+
+		s.dialDelay.Store(int64(45 * time.Second)) // one hangs
+		wantReply(t, n, nodeTimeout)
+		for range 44 {
+			time.Sleep(time.Second)
+			wantReply(t, n, 0)
+		}
+		time.Sleep(time.Second)
+		wantReply(t, n, nodeTimeout)
+		if got := s.lastUsed.Load(); got != 2 {
+			t.Errorf("connection %d is in use, want the result of the slow dial", got)
+		}
+	})
+}
+
+func TestSentinel_IsBlamedForHungDial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		s.dialDelay.Store(int64(time.Minute))
+		if err := verify(s.open(t, redis.Options{Addr: FailoverAddr})); !errors.Is(err, errSentinel) {
+			t.Error(err)
+		}
+	})
+}

@@ -14,9 +14,14 @@ import (
 
 // What can go wrong. Compare with errors.Is: an error may match several of these, and also the error of a context.
 var (
-	// ErrNotAcquired means that somebody else holds the lock, or that several tried at the same moment and nobody got
-	// it. This is no fault.
+	// ErrNotAcquired means that a quorum voted, but did not grant the lock. It indicates contention, not an outage. Unless
+	// the error also matches [ErrUndecided], the lock has a holder, a minimum hold, or a waiter ahead.
 	ErrNotAcquired = errors.New("not acquired")
+
+	// ErrUndecided means that the lock was not granted although it may be free: the vote stayed split, or the masters
+	// were too slow for the TTL. Do not assume that another process does the work. The error also matches
+	// [ErrNotAcquired].
+	ErrUndecided = fmt.Errorf("%w: undecided, the lock may be free", ErrNotAcquired)
 
 	// ErrNoQuorum means that too few masters gave a usable answer: an outage, a wrong password, missing rights. So
 	// nobody knows whether the lock is free.
@@ -235,12 +240,16 @@ func reason(v node.Vote) string {
 	}
 }
 
-// class returns ErrNoQuorum or ErrNotAcquired for an acquire that was lost.
+// class returns ErrNoQuorum, ErrUndecided or ErrNotAcquired for an acquire that was lost.
 func class(res quorum.Result) error {
-	if res.Unreachable() {
+	switch {
+	case res.Unreachable():
 		return ErrNoQuorum
+	case res.Late, res.Split():
+		return ErrUndecided
+	default:
+		return ErrNotAcquired
 	}
-	return ErrNotAcquired
 }
 
 // permanent reports whether trying again cannot help: so many masters gave a permanent error that there can be no

@@ -34,11 +34,15 @@ func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 // ErrNotFenced are returned without further attempts.
 func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.acquire(ctx) }
 
-// TryAcquire tries to get the lock, and does not wait for a holder. It takes no longer than WithNodeTimeout allows, or
-// twice that if the masters have to agree on a token first: after one of them has lost its data, for example.
+// TryAcquire acquires the lock if it is free, and does not wait for a holder. If several callers try at once and a
+// quorum is healthy, one of them gets it.
 //
-// The result is that of Acquire. The error matches ErrNotAcquired if somebody else holds the lock, if others tried at
-// the same moment, or if the masters were too slow for the TTL. It matches ErrNoQuorum if too few masters answered.
+// It normally takes one round trip, or two if the masters have to agree on a token. [WithNodeTimeout] limits each. An
+// attempt that fails on stale connections is repeated once. A split vote is retried for up to two node timeouts, and
+// beyond that only while new competitors keep appearing, up to 12 attempts in all.
+//
+// The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well
+// if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters answered.
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.target.try(ctx) }
 
 // Inspect tells who holds the lock on each master, and how many wait for it. It changes nothing. It is for people: see

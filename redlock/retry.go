@@ -78,39 +78,11 @@ const shortSplits = 7
 // had, and the others wait longer. The random part doubles each time. So one caller gets ahead of the others, however
 // many there are, even if they do not know of each other.
 func splitDelay(split int, last quorum.Result, chance drift.Chance) time.Duration {
-	away := last.Took
+	away := last.RoundTrip
 	if last.Younger {
 		away *= 2
 	}
 	return away + chance.Below(time.Millisecond<<min(split, shortSplits-1))
-}
-
-// split reports whether an attempt was lost although no single holder has a majority. Then the lock may be free, and
-// the first to come back may get it. If yields is true, waiters ahead in line count like a holder. This is so for a
-// caller that waits, because it will be woken, and for locks with a strict order. Otherwise a lock could be reserved
-// for somebody who has gone.
-func split(res quorum.Result, yields bool) bool {
-	if res.Unreachable() || res.Late {
-		return false
-	}
-	if res.Scattered {
-		return true
-	}
-	named, most, ahead := map[string]int{}, 0, 0
-	for _, v := range res.Votes {
-		if v.Reason == node.Held {
-			who := v.Holder
-			if v.More { // several hold it, so it does not matter which one the master names
-				who = ""
-			}
-			named[who]++
-			most = max(most, named[who])
-		}
-		if v.Reason == node.Ahead && yields {
-			ahead++
-		}
-	}
-	return most+ahead < quorum.Size(len(res.Votes))
 }
 
 // freeIn is the time until a majority of the masters could be free: their holds have ended, and so have the

@@ -285,7 +285,7 @@ func TestATryIsBoundedWhereTheNodesAreSplit(t *testing.T) {
 				if d := took(func() {
 					_, err := c.Mutex("a").TryAcquire(t.Context())
 					wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				}); d > limit {
+				}); d > max(limit, 3*delay+2*ms) { // only a second attempt tells leftovers from competitors
 					t.Errorf("a try took %v, one node may take %v", d, limit)
 				}
 				if n := len(c.sent(node.Acquire)); n > 20 {

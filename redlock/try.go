@@ -2,13 +2,19 @@ package redlock
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// try makes one attempt. It tries again, within the node timeout, only if no single holder has a majority: otherwise
-// several callers could split a free lock, and all of them would go away without it.
+// maxContestedAttempts limits the attempts of a try that keeps meeting new competitors after its deadline.
+const maxContestedAttempts = 12
+
+// try makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
+// callers could leave a free lock (I9).
 func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 	c := t.begin(ctx, "TryAcquire")
 	if err := t.enter(ctx); err != nil {
@@ -17,44 +23,96 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 	}
 	defer t.client.engine.Leave()
 	defer func() { c.end(lease, err) }()
-	lease, res, err := t.attempt(ctx, &c, nil)
-	if lease != nil || err != nil {
-		return lease, err
+	var deadline time.Time
+	seen := holderSet{}
+	for attempt := 1; ; attempt++ {
+		lease, res, err := t.attempt(ctx, &c, nil)
+		switch {
+		case lease != nil || err != nil:
+			return lease, err
+		case res.Interrupted:
+			return nil, t.gaveUp(ctx, ctx, res)
+		case t.isFinal(res, seen):
+			return nil, t.lost(res)
+		case attempt == 1:
+			deadline = t.splitDeadline(c.began, res)
+		}
+		delay := tryDelay(attempt, res, t.client.chance)
+		if contested := seen.add(res.Votes); !contested || attempt >= maxContestedAttempts {
+			if delay = min(delay, time.Until(deadline)-res.RoundTrip); delay <= 0 {
+				return nil, t.lost(res)
+			}
+		}
+		if !t.client.pause(ctx, delay) {
+			return nil, t.gaveUp(ctx, ctx, res)
+		}
 	}
-	if res.Interrupted {
-		return nil, t.gaveUp(ctx, ctx, res)
-	}
-	if !split(res, t.inOrder()) {
-		return nil, t.lost(res)
-	}
-	return t.tryAgain(&c, res, t.config.limit-time.Since(c.began))
 }
 
-// tryAgain repeats an attempt that nobody can have won, while there is time left.
-func (t *target) tryAgain(c *call, last quorum.Result, left time.Duration) (*Lease, error) {
-	ctx := c.ctx
-	within, cancel := context.WithTimeout(ctx, left)
-	defer cancel()
-	for attempt := 1; split(last, t.inOrder()) && t.client.pause(within, splitDelay(attempt, last, t.client.chance)); attempt++ {
-		lease, res, err := t.attempt(within, c, nil)
-		if lease != nil || err != nil {
-			return lease, err
+// holderSet has the holders that refusals have named. Every attempt has a new holder id, so a new name indicates a live
+// competitor, and a repeated one a lease or a leftover.
+type holderSet map[string]bool
+
+// add adds the holders that votes name, and reports whether one was new.
+func (s holderSet) add(votes []node.Vote) bool {
+	before := len(s)
+	for _, v := range votes {
+		if v.Reason == node.Held {
+			s[v.Holder] = true
 		}
-		if res.Interrupted {
-			break
+	}
+	return len(s) > before
+}
+
+// isFinal reports whether a try ends with the failed attempt res. seen has the holders that it met before.
+func (t *target) isFinal(res quorum.Result, seen holderSet) bool {
+	if res.Split() {
+		return false
+	}
+	if res.Unreachable() || res.Late {
+		return true
+	}
+	votes := slices.Clone(res.Votes)
+	for i, v := range votes {
+		switch {
+		case v.Reason == node.Ahead && !t.inOrder(): // only a brief reservation, for a waiter that may be gone
+			votes[i].Reason = 0
+		case v.More && t.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
+			votes[i].More = seen[v.Holder]
 		}
-		last = res
 	}
-	if ctx.Err() != nil || t.client.isClosed() {
-		return nil, t.gaveUp(ctx, ctx, last)
+	return quorum.Taken(votes)
+}
+
+// splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.
+func (t *target) splitDeadline(began time.Time, first quorum.Result) time.Time {
+	if slices.ContainsFunc(first.Votes, func(v node.Vote) bool { return v.Verdict == node.Unknown }) {
+		return time.Now().Add(2 * t.config.limit) // a competitor may wait a whole timeout for that master
 	}
-	return nil, t.lost(last)
+	return began.Add(t.config.limit)
+}
+
+// tryDelay is splitDelay for a try. Callers that got no vote let the few that did go first, and repeated collisions
+// spread all of them over several round trips.
+func tryDelay(attempt int, res quorum.Result, chance drift.Chance) time.Duration {
+	delay := splitDelay(attempt, res, chance) + chance.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)
+	if res.Granted() == 0 {
+		delay += 3 * res.RoundTrip
+	}
+	return delay
 }
 
 // attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it
-// returns neither a lease nor an error.
+// returns neither a lease nor an error. It repeats an attempt that failed on stale connections, or on masters that are
+// about to leave quarantine.
 func (t *target) attempt(waiting context.Context, c *call, w *waiter) (*Lease, quorum.Result, error) {
 	lease, res, err := t.attemptOnce(waiting, c, w)
+	if t.client.engine.Reconnect(res) {
+		first := res
+		if lease, res, err = t.attemptOnce(waiting, c, w); res.Interrupted {
+			res.Votes = first.Votes // they name the cause
+		}
+	}
 	if lease != nil || err != nil || !res.VoteSoon() {
 		return lease, res, err
 	}

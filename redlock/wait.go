@@ -86,7 +86,7 @@ func (w *waiter) unsettled() bool { return w.ticket.Fair && !w.ticket.Settled }
 // wait waits until the next attempt, or until ctx has ended or the client is closed. res is the result of the last
 // attempt, and attempt is its number.
 func (w *waiter) wait(ctx context.Context, res quorum.Result, attempt int) {
-	w.outages, w.splits = inARow(w.outages, res.Unreachable()), inARow(w.splits, split(res, true))
+	w.outages, w.splits = inARow(w.outages, res.Unreachable()), inARow(w.splits, res.Split())
 	w.scattered = res.Scattered
 	w.listen()
 	w.learn(res.Votes)

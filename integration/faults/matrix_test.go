@@ -65,6 +65,7 @@ var faults = []fault{
 		name: "replaced by its replica (Sentinel)", start: masters.StartWatched, begin: func(m *masters.Master) { m.Failover(); m.Kill() }, end: func(*masters.Master) {},
 		most: kept, only: works, forgets: true,
 	},
+	{name: "has a hung Sentinel", start: masters.StartWatched, begin: (*masters.Master).PauseSentinel, end: (*masters.Master).ResumeSentinel, most: works},
 }
 
 // spread is how many of the masters have a fault.
@@ -152,6 +153,10 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 	for i, p := range primitives {
 		held[i] = acquire(t, p.lock(c, p.name, redlock.WithTTL(ttl), redlock.WithAutoExtend(true)))
 	}
+	competitor, _ := open(t, all, works)
+	if err := acquire(t, competitor.Mutex("connect")).Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	for _, m := range all[:s.ill] {
 		f.begin(m)
 	}
@@ -164,6 +169,9 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 			}
 			seen.add(f.name, p.name, s, got)
 		})
+		if !s.most() {
+			looks.Go(func() { compete(t, "contended "+p.name, p.lock, p.rival, c, competitor) })
+		}
 	}
 	looks.Wait()
 	for _, m := range all[:s.ill] {

@@ -26,7 +26,8 @@ func (tb *table) add(fault, primitive string, s spread, p promise) {
 const preface = `# What faults of masters do to locks
 
 Written by ` + "`make soak`" + `, which gives every fault to real masters while a lock of every kind is held, and then tries to get
-a new one. "2 of 5" means that two of five masters have the fault. When it has passed, everything works again; a master that may have
+a new one. Under a minority fault, two clients also compete for a free lock, and exactly one must get it.
+"2 of 5" means that two of five masters have the fault. When it has passed, everything works again; a master that may have
 forgotten locks does not vote before these have ended.
 
 `

@@ -28,6 +28,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	}
 	a := c.put(op)
 	res := a.wait(ctx, req.Limit)
+	roundTrip := max(0, e.clock.Since(start)-res.stalled)
 	if res.Won() && req.Primitive == node.Semaphore {
 		a, res = c.settleSlot(ctx, a, res, start)
 	}
@@ -43,7 +44,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	}
 	if !res.Won() {
 		c.Withdraw(0)
-		res.Took, res.Younger = e.clock.Since(start), c.isYounger(res.Votes)
+		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
 		return nil, res
 	}
 	c.hold()
@@ -80,6 +81,7 @@ type acquisition struct {
 // put sends an acquire to every node.
 func (c *Claim) put(op *node.Op) *acquisition {
 	a := &acquisition{c.engine.newRound(), c}
+	a.acquire = op
 	for i, n := range c.engine.nodes {
 		c.mu.Lock()
 		if call := &a.calls[i]; c.traces[i].call == nil {

@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -25,6 +26,8 @@ type Engine struct {
 	limit  time.Duration                         // for asking the nodes what they remember
 	watch  func(i int, k node.Kind, v node.Vote) // may be nil
 
+	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
+
 	mu      sync.Mutex
 	busy    int // operations under way and withdrawals without an answer; one more until Drain
 	closed  bool
@@ -40,6 +43,7 @@ func New(nodes []node.Node, clock drift.Clock, factor float64) *Engine {
 	e := &Engine{
 		nodes: nodes, clock: clock, chance: drift.ChanceOf(clock), factor: factor, debts: make([]debts, len(nodes)), busy: 1,
 		coming: newGate(draining), going: newGate(draining), lining: newGate(draining), draining: draining, drained: make(chan struct{}),
+		unresponsive: make([]atomic.Bool, len(nodes)),
 	}
 	for range nodes {
 		e.exits = append(e.exits, newGate(draining))
@@ -54,6 +58,7 @@ func (e *Engine) Watch(f func(i int, k node.Kind, v node.Vote)) { e.watch = f }
 // answer returns the answer of a node, and tells the watcher.
 func (e *Engine) answer(c *node.Call) node.Vote {
 	v, _ := c.Vote()
+	e.unresponsive[c.Node].Store(v.Fate != node.Done)
 	if e.watch != nil {
 		e.watch(c.Node, c.Op.Kind, v)
 	}

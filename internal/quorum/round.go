@@ -15,15 +15,17 @@ import (
 // round is one operation on all nodes. The nodes' own goroutines count the votes (Reply). So a round needs no
 // goroutine, and a slow node costs none: see "Fan-out" in docs/algorithm.md.
 type round struct {
-	engine *Engine
-	calls  []node.Call // by node
+	engine  *Engine
+	calls   []node.Call // by node
+	acquire *node.Op    // nil unless the round is an acquire
 
-	mu      sync.Mutex
-	tally   Tally
-	entire  bool          // it is decided only when all nodes have answered
-	decided chan struct{} // closed when votes no longer count
-	missing error         // the error of nodes that have not answered
-	used    time.Duration // how much of the limit had passed before anybody waited
+	mu       sync.Mutex
+	tally    Tally
+	entire   bool          // it is decided only when all nodes have answered
+	decided  chan struct{} // closed when votes no longer count
+	missing  error         // the error of nodes that have not answered
+	used     time.Duration // how much of the limit had passed before anybody waited
+	lastVote time.Time     // when the last usable vote arrived; only kept after a refusal
 }
 
 // ErrNotAwaited is the error of a node that had not answered when the round was decided.
@@ -93,9 +95,16 @@ func (r *round) add(vote func(t *Tally)) {
 	if r.over() {
 		return
 	}
+	unknown := r.tally.unknown
 	vote(&r.tally)
-	if r.tally.Settled() && (!r.entire || r.tally.open() == 0) {
+	if r.tally.refused > 0 && r.tally.unknown == unknown {
+		r.lastVote = time.Now()
+	}
+	switch {
+	case r.tally.open() == 0, !r.entire && r.tally.Settled() && !r.lacksEvidence():
 		close(r.decided)
+	case r.isStalled():
+		r.settleLocked(errUnresponsive)
 	}
 }
 
@@ -118,6 +127,7 @@ func (r *round) wait(ctx context.Context, limit time.Duration) Result {
 	switch {
 	case r.over():
 	case ctx.Err() == nil:
+		r.markUnresponsive()
 		r.settle(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", limit))
 	default:
 		r.settle(errors.New("no answer before the call ended"))
@@ -149,13 +159,25 @@ func (r *round) isConnecting() bool {
 	return false
 }
 
+// markUnresponsive records which nodes have let the round time out.
+func (r *round) markUnresponsive() {
+	for i := range r.calls {
+		if r.calls[i].Fate() == node.Pending {
+			r.engine.unresponsive[i].Store(true)
+		}
+	}
+}
+
 // settle counts all nodes that have not answered as unknown, and notes why.
 func (r *round) settle(why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.over() {
-		return
+	if !r.over() {
+		r.settleLocked(why)
 	}
+}
+
+func (r *round) settleLocked(why error) {
 	for r.tally.open() > 0 {
 		r.tally.Add(node.Unknown)
 	}
@@ -171,12 +193,13 @@ type Result struct {
 	Late        bool          // a majority granted, but too late
 	Scattered   bool          // a majority granted permits of a semaphore, but in different slots: it is not full
 	Younger     bool          // of a lost acquire: an older one had some of the nodes
-	Took        time.Duration // of a lost acquire: how long it took
+	RoundTrip   time.Duration // of a lost acquire: how long the votes of its first round took
 	Start       drift.Instant // of an acquire or extension that was won: when it began, before the first message
 	Span        time.Duration // how long the lease is valid from Start on
 	Left        time.Duration // how long it is valid from now on
 
-	calls []node.Call
+	calls   []node.Call
+	stalled time.Duration // how long the round went on after its last usable vote
 }
 
 // Answer returns what node i has answered so far, even if the round was won. It returns false if there is no answer.
@@ -193,6 +216,9 @@ func (r Result) Won() bool { return r.Outcome() == Won && !r.Late }
 func (r *round) result() Result {
 	r.mu.Lock()
 	res, missing := Result{Tally: r.tally, calls: r.calls}, r.missing
+	if !r.lastVote.IsZero() {
+		res.stalled = time.Since(r.lastVote)
+	}
 	r.mu.Unlock()
 	if res.Outcome() != Won {
 		res.Votes = r.votes(missing)

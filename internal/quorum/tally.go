@@ -90,6 +90,9 @@ func (t Tally) Settled() bool {
 	}
 }
 
+// Granted returns the number of nodes that have granted.
+func (t Tally) Granted() int { return t.granted }
+
 // open returns the number of nodes that have not voted.
 func (t Tally) open() int { return t.n - t.granted - t.refused - t.unknown - t.absent }
 

@@ -34,6 +34,10 @@ func Draw(kind string, seed uint64) *Plan {
 		d.crowd(p)
 		return p
 	}
+	if d.odds(10) {
+		d.simultaneousTries(p)
+		return p
+	}
 	for range 2 + d.IntN(4) {
 		p.Clients = append(p.Clients, d.client())
 	}

@@ -38,10 +38,12 @@ type stay struct {
 	client, caller int
 	longest, least time.Duration // the longest TTL that it asks for, and its minimum hold
 	works          bool          // with Do
+	limited        bool          // it waits, up to a deadline of its own
 	called         time.Duration
 	settled        time.Duration // when a majority knew its place in line; 0: not yet
 	places         []bool        // by node: it knows the place
 	gave           time.Duration // when it was told that it does not get the lock
+	err            error         // what it was told
 
 	lease   *redlock.Lease
 	token   fencing.Token
@@ -133,7 +135,7 @@ func (h *History) call(v *Visit, client, caller int) *stay {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := &stay{
-		lock: v.Lock, client: client, caller: caller, longest: v.longest(), least: v.Least, works: v.Do,
+		lock: v.Lock, client: client, caller: caller, longest: v.longest(), least: v.Least, works: v.Do, limited: v.Wait > 0,
 		called: h.now(), places: make([]bool, h.plan.Nodes),
 	}
 	h.stays = append(h.stays, s)
@@ -159,7 +161,7 @@ func (h *History) refuse(s *stay, err error) {
 	defer h.mu.Unlock()
 	h.checkClass(s, err)
 	h.checkProgress(s)
-	s.gave = h.now()
+	s.gave, s.err = h.now(), err
 }
 
 // extended records that the lease was extended.

@@ -40,6 +40,7 @@ func Run(t *testing.T, p *Plan) (h *History) {
 	})
 	ended = true
 	h.checkStore()
+	h.checkGranted()
 	return h
 }
 

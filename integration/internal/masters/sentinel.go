@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/redistest"
 )
 
@@ -16,7 +17,7 @@ import (
 type watch struct {
 	name     string
 	replica  *redistest.Server
-	addr     string // of the Sentinel
+	process  *redistest.Server // of the Sentinel
 	sentinel *redis.SentinelClient
 }
 
@@ -31,15 +32,17 @@ func StartWatched(tb testing.TB, n int) []*Master {
 		replica := redistest.Start(tb, 1, allow("--replicaof", host, port)...)[0]
 		masters[i] = &Master{Host: process{leader}, DB: leader.DB, tb: tb, watch: &watch{name: fmt.Sprintf("m%d", i), replica: replica}}
 	}
-	addr, sentinel := redistest.StartSentinel(tb, leaders...)
+	server := redistest.StartSentinelServer(tb, leaders...)
+	sentinel := redis.NewSentinelClient(&redis.Options{Addr: server.Addr})
+	tb.Cleanup(func() { _ = sentinel.Close() })
 	for _, m := range masters {
-		m.watch.addr, m.watch.sentinel = addr, sentinel
+		m.watch.process, m.watch.sentinel = server, sentinel
 	}
 	return masters
 }
 
 func (w *watch) client() *redis.Client {
-	return redis.NewFailoverClient(&redis.FailoverOptions{MasterName: w.name, SentinelAddrs: []string{w.addr}, Username: user, Password: user})
+	return redis.NewFailoverClient(&redis.FailoverOptions{MasterName: w.name, SentinelAddrs: []string{w.process.Addr}, Username: user, Password: user})
 }
 
 // Failover waits until the replica has all data, and makes it the master. The old master goes on answering for a while.
@@ -63,3 +66,12 @@ func (m *Master) Failover() {
 	})
 	m.DB = m.watch.replica.DB
 }
+
+// PauseSentinel hangs the Sentinel, and returns when the clients' connections are due for replacement.
+func (m *Master) PauseSentinel() {
+	m.watch.process.Freeze()
+	time.Sleep(redisnode.FailoverLag)
+}
+
+// ResumeSentinel ends PauseSentinel.
+func (m *Master) ResumeSentinel() { m.watch.process.Thaw() }

@@ -6,6 +6,7 @@ const (
 	withdraw = "internal/quorum/withdraw.go"
 	tally    = "internal/quorum/tally.go"
 	lua      = "internal/node/script/lua/"
+	connect  = "internal/node/redisnode/connect.go"
 	wire     = "internal/node/redisnode/wire.go"
 )
 
@@ -50,8 +51,9 @@ var mutants = []mutant{
 	{"a closed client waits for a crowd of tickets", "internal/quorum/gate.go", "	case <-g.closed:\n", "", test("./internal/quorum", "TestDrainLeavesACrowdOfTickets")},
 	{"a full queue refuses releases", "internal/node/redisnode/lane.go", "c.Op.Kind != node.Release && ", "", test("./internal/node/redisnode", "TestTheQueueOfAFrozenNodeIsBounded")},
 	{"a call waits for the answer to another one", wire, "	w.pending.Add(len(calls))", "	w.pending.Wait()\n	w.pending.Add(len(calls))", test("./internal/node/redisnode", "TestACallDoesNotWaitForTheAnswerToAnother")},
-	{"a master that reads nothing holds up the lane", wire, "if i == 0 {", "if i < 0 {", test("./internal/node/redisnode", "TestACallToAServerThatReadsNothingIsGivenUp")},
+	{"a master that reads nothing holds up the lane", wire, "if len(w.flight) == 1 {", "if false {", test("./internal/node/redisnode", "TestACallToAServerThatReadsNothingIsGivenUp")},
 	{"a release is sent again before its acquire", wire, "len(w.again) == 0 && ", "", test("./internal/node/redisnode", "TestALostScriptInTheMiddleOfABatchLeavesNoOrphan")},
+	{"a resent acquire moves a granted permit", wire, "w.cancelResends(op.Holder)", "", test("./internal/node/redisnode", "TestWire_DoesNotResendSupersededAcquire")},
 	{"a full queue counts as a fault of the master", "redlock/health.go", "errors.Is(v.Err, node.ErrFull)", "errors.Is(v.Err, context.Canceled)", test("./redlock", "TestAFullQueueIsNoSickMaster")},
 
 	// Nodes that forget locks.
@@ -99,6 +101,18 @@ var mutants = []mutant{
 	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./redlock", "TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt")},
 	{"a refused group notes its rival under all names", lua + "mutex/acquire_waiting.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
 	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire_waiting.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},
+
+	// Availability.
+	{"a try gives up after a split vote", "redlock/try.go", "if res.Split() {\n\t\treturn false", "if res.Split() {\n\t\treturn true", schedules(500)},
+	{"every attempt waits for a hung master", "internal/quorum/round.go", "case r.isStalled():", "case false:", test("./redlock", "TestTry_WaitsOnceForHungMaster")},
+	{"a try ignores votes that would prove a holder", "internal/quorum/round.go", " && !r.lacksEvidence()", "", test("./redlock", "TestTry_SkipsOnlyOnEvidence")},
+	{"later calls keep a dead connection in use", wire, "if len(w.flight) == 1 {", "if true {", test("./internal/node/redisnode", "TestWire_LaterCallsDoNotPostponeTimeout")},
+	{"a retry uses the connection that has just failed", "internal/node/redisnode/lane.go", "if recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
+	{"a retry fails with an earlier dial", connect, "if l.recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
+	{"an idle client reconnects forever", connect, "if l.used {", "if true {", test("./internal/node/redisnode", "TestConnect_IdleClientStaysDisconnected")},
+	{"an idle client misses a failover", connect, "return age >= FailoverLag &&", "return false &&", test("./internal/node/redisnode", "TestSentinel")},
+	{"a hung Sentinel costs the connection", connect, "!l.failover && ", "", test("./internal/node/redisnode", "TestSentinel")},
+	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin")},
 
 	// Turns.
 	{"a caller that backs off keeps its turn", "redlock/wait.go", "w.inLine = false\n\tw.passTurn()", "w.inLine = false",

@@ -79,6 +79,8 @@ func lockError(err error, conflict int) error {
 	case errors.Is(err, redlock.ErrNoQuorum):
 		code = exitNoQuorum
 		err = withAdvice(err)
+	case errors.Is(err, redlock.ErrUndecided): // no other host is known to run the command
+		code = exitNoQuorum
 	case errors.Is(err, redlock.ErrNotAcquired):
 		code = conflict
 	}

@@ -70,7 +70,7 @@ CMD has started, on Windows with them. Elsewhere CMD goes on without the lock.
 
 Exit codes:
   64        the command line, the lock's name or a master's URL is not acceptable
-  69        no quorum: too few masters gave a usable answer
+  69        no quorum: too few masters gave a usable answer, or the vote stayed split
   75        somebody else holds the lock (-E sets another code)
   124       the lock was lost or --max-hold was reached, and CMD was ended
   126, 127  CMD cannot be executed, or was not found

@@ -170,7 +170,7 @@ func (o *runOptions) acquire(ctx context.Context, client *redlock.Client, signal
 
 // refused is the error if redlock did not get the lock.
 func (o *runOptions) refused(err error) error {
-	if o.quiet && errors.Is(err, redlock.ErrNotAcquired) {
+	if o.quiet && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
 		return &exitError{code: o.conflict}
 	}
 	return lockError(err, o.conflict)

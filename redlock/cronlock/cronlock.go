@@ -77,7 +77,7 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	}
 	shared := l.shared(ctx, key)
 	lease, err := acquire(ctx)
-	if shared && errors.Is(err, redlock.ErrNotAcquired) {
+	if shared && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
 		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, so they share one lock and skip each other; "+
 			"give each its own name with gocron.WithName: %w", key, err)
 		l.warn.Do(func() { slog.Warn(err.Error()) })

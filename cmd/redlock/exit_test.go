@@ -1,0 +1,17 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/redquorum/locks/redlock"
+)
+
+// With -q -E 0, as in a crontab, only a lock that is known to be taken passes silently.
+func TestRun_UndecidedIsNoConflict(t *testing.T) {
+	o := &runOptions{quiet: true, conflict: 0}
+	for err, want := range map[error]int{redlock.ErrNotAcquired: 0, redlock.ErrUndecided: exitNoQuorum} {
+		if got := exitCode(o.refused(err)); got != want {
+			t.Errorf("%v: exit code %d, want %d", err, got, want)
+		}
+	}
+}

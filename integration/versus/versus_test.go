@@ -30,10 +30,13 @@ var faults = []struct {
 	play    func(t *testing.T, l library, all []*masters.Master) (wrong bool)
 	masters []int
 	rounds  int // for this library in make test; redsync gets one
+
+	// The share of rounds in which redsync goes wrong: 0 or 1, or nil if that depends on the speed of the machine.
+	redsync *int
 }{
-	{"a master restarts empty while a lease is live", restart, []int{3, 5}, 15},
-	{"a holder is held up past its lease, and then writes", holdUp, []int{3}, 1},
-	{"a holder is cut off, and nobody tells it", cutOff, []int{3}, 1},
+	{"a master restarts empty while a lease is live", restart, []int{3, 5}, 15, nil},
+	{"a holder is held up past its lease, and then writes", holdUp, []int{3}, 1, new(1)},
+	{"a holder is cut off, and nobody tells it", cutOff, []int{3}, 1, new(0)},
 }
 
 // TestSideBySide runs some rounds of each fault. REDLOCK_ROUNDS says how many. make versus prints the table for the
@@ -55,6 +58,9 @@ func TestSideBySide(t *testing.T) {
 					t.Logf("%s, %d masters: %s: wrong in %d of %d rounds", f.name, n, l.name, wrong, rounds)
 					if l.name == ours.name && wrong > 0 {
 						t.Errorf("%d of %d rounds went wrong", wrong, rounds)
+					}
+					if l.name == redsyncs.name && f.redsync != nil && wrong != *f.redsync*rounds {
+						t.Errorf("%d of %d rounds went wrong, want %d", wrong, rounds, *f.redsync*rounds)
 					}
 				})
 			}
@@ -156,9 +162,6 @@ func holdUp(t *testing.T, l library, all []*masters.Master) (wrong bool) {
 	storage := redistest.Start(t, 1)[0].DB
 	urls := direct(all)
 	held := get(t, l.open(t, urls, false))
-	if !held.valid() {
-		return false
-	}
 	next := get(t, l.open(t, urls, false)) // when the first lease is over
 	if err := next.write(t.Context(), storage, "new"); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ type labelled struct {
 
 // label makes both forms once, for many measurements.
 func label(attrs ...attribute.KeyValue) labelled {
-	set := metric.WithAttributeSet(attribute.NewSet(attrs...))
+	set := metric.WithAttributeSet(attribute.NewSet(sanitize(attrs...)...))
 	return labelled{[]metric.AddOption{set}, []metric.RecordOption{set}}
 }
 
@@ -159,16 +159,16 @@ func (r *recorder) record(ctx context.Context, o operation, more ...attribute.Ke
 			granted++
 		} else if span.IsRecording() {
 			span.AddEvent("vote", trace.WithTimestamp(o.end), trace.WithAttributes(
-				nodeKey.String(v.Node), voteKey.String(string(v.Vote)), reasonKey.String(reason(v))))
+				nodeKey.String(validUTF8(v.Node)), voteKey.String(string(v.Vote)), reasonKey.String(validUTF8(reason(v)))))
 		}
 	}
 	if span.IsRecording() {
 		attrs := make([]attribute.KeyValue, 0, len(more)+5)
 		span.SetAttributes(append(append(attrs, more...),
-			acquisitionKey.Int64(o.of.ID), nameKey.String(o.of.Name), primitiveKey.String(o.of.Primitive),
+			acquisitionKey.Int64(o.of.ID), nameKey.String(validUTF8(o.of.Name)), primitiveKey.String(o.of.Primitive),
 			outcomeKey.String(string(outcome)), grantedKey.Int(granted))...)
 		if outcome.isFault() {
-			span.SetStatus(codes.Error, o.err.Error())
+			span.SetStatus(codes.Error, validUTF8(o.err.Error()))
 			span.SetAttributes(errorKey.String(string(outcome)))
 		}
 	}

@@ -6,6 +6,7 @@
 //	defer detach()
 //
 // If somebody else has the lock, the span is not marked as failed. docs/observability.md lists all names.
+// Invalid UTF-8 in lock names, labels and error texts is replaced with U+FFFD.
 package tracing
 
 import (

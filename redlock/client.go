@@ -24,6 +24,7 @@ type Client struct {
 	halt     context.CancelFunc // ends the servers
 	slotted  bool               // a master is a cluster: all keys of a script must be in the same slot
 	agenda   agenda
+	pending  pendingWork
 	extender extender
 	turns    turns
 	hub      *hub
@@ -62,6 +63,7 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 		chance:  drift.ChanceOf(clock),
 		slotted: slotted,
 		agenda:  agenda{clock: clock},
+		pending: pendingWork{running: map[*Lease]struct{}{}},
 		closed:  make(chan struct{}),
 		turns:   turns{queues: map[turnKey]*queue{}},
 		ended:   make(chan struct{}),

@@ -34,7 +34,11 @@ func (l *Lease) Release(ctx context.Context) (err error) {
 	if !l.end(nil, ErrReleased) {
 		return l.overError("release")
 	}
-	return l.free(ctx)
+	err = l.free(ctx)
+	if errors.Is(err, ErrNoQuorum) && l.client.isClosed() {
+		l.client.pending.recordFailure(err)
+	}
+	return err
 }
 
 // free asks the masters to free the lock of a lease that has just ended.

@@ -29,13 +29,13 @@ func (c *Client) Close() error {
 //
 //   - Callers that wait for a lock get ErrClosed.
 //   - The contexts of functions in Do and TryDo end with the cause ErrClosed. Shutdown waits until the functions have
-//     returned. They keep their locks until then.
+//     returned, including those that have lost their lock. The others keep their locks until then.
 //   - Leases from Acquire and TryAcquire are released at once. So first stop the code that works under them.
 //   - Connections that the client has opened are closed. Clients that you gave to New stay open.
 //
-// It returns nil if all locks were released. Otherwise the error names the others. Their functions had not returned
-// when ctx ended, or the masters had not confirmed the release. They stay taken until their TTL has passed. The error
-// matches that of ctx, or ErrNoQuorum.
+// It returns nil if all locks were released and all functions have returned. Otherwise the error names each lock whose
+// function was still running when ctx ended, or whose release the masters did not confirm. Such a lock may stay taken
+// until its TTL has passed. The error matches that of ctx, or ErrNoQuorum.
 //
 // Observers and the logger get all events before Shutdown returns. If one of them hangs, Shutdown waits for two
 // seconds.
@@ -51,8 +51,9 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	}
 	defer close(c.ended)
 	close(c.closed)
-	errs := giveUp(ctx, c.agenda.close())
+	errs := giveUp(ctx, c.pending.appendRunning(c.agenda.close()))
 	c.drain(ctx)
+	errs = append(errs, c.pending.failedReleases()...)
 	c.hub.close()
 	c.halt()
 	errs = append(errs, c.servers.Wait())

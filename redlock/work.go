@@ -8,12 +8,15 @@ import (
 
 // work marks that a function runs under the lease, until returned is called. When the lease ends, stop ends the
 // function's context. The lease extends itself from now on, unless the options say otherwise. If the lease is already
-// over, work returns the reason as an error, and the function must not run.
+// over or the client is closed, work returns the reason as an error, and the function must not run.
 func (l *Lease) work(stop context.CancelCauseFunc) (returned func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.over != nil {
 		return nil, l.overAs("do")
+	}
+	if l.client.isClosed() { // Shutdown may already be releasing the lease as one without a function
+		return nil, &Error{Op: "do", Name: l.target.name, causes: []error{ErrClosed}}
 	}
 	if l.target.config.autoExtend == nil {
 		l.startExtending()
@@ -24,7 +27,11 @@ func (l *Lease) work(stop context.CancelCauseFunc) (returned func(), err error) 
 		stop(cause)
 	}
 	l.working = working
-	return func() { close(working) }, nil
+	l.client.pending.add(l)
+	return func() {
+		l.client.pending.remove(l)
+		close(working)
+	}, nil
 }
 
 // dismiss ends the context of the function that runs under the lease. It returns a channel that is closed when the
@@ -52,10 +59,16 @@ func (l *Lease) await(ctx context.Context, returned <-chan struct{}) error {
 		return nil
 	case <-ctx.Done():
 	}
-	if !l.end(nil, ErrClosed) {
+	select {
+	case <-returned: // takes precedence if both are ready
 		return nil
+	default:
 	}
 	err := &Error{Op: "release", Name: l.target.name, causes: causesOf(ctx)}
+	if !l.end(nil, ErrClosed) {
+		err.reason = "the lease has ended, but its function or its release has not returned"
+		return err
+	}
 	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.Longest())
 	l.tell(func(a Acquisition, now time.Time) Event {
 		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/redlock"
@@ -89,5 +90,90 @@ func TestAFunctionMayShutItsClientDown(t *testing.T) {
 			t.Error(err)
 		}
 		w.wantFree()
+	})
+}
+
+func TestShutdown_ReportsFailedRelease(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		go func() {
+			_ = redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error { <-ctx.Done(); return nil })
+		}()
+		synctest.Wait()
+		c.meddle(cut)
+		err := c.Shutdown(t.Context())
+		w.wantLocks(3)
+		wantErr(t, err, redlock.ErrNoQuorum)
+	})
+}
+
+func TestShutdown_WaitsAfterLeaseLoss(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c, returned := w.client(), make(chan struct{})
+		go func() {
+			_ = redlock.Do(t.Context(), c.Mutex("a", redlock.WithMaxHold(time.Second)), func(context.Context) error {
+				defer close(returned)
+				time.Sleep(3 * time.Second)
+				return nil
+			})
+		}()
+		time.Sleep(2 * time.Second)
+		wantErr(t, c.Shutdown(t.Context()), nil)
+		wantTook(t, 0, func() { <-returned })
+	})
+}
+
+func TestShutdown_ReportsRunningFunctionAfterLeaseLoss(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c := w.client(redlock.WithMaxHold(time.Second))
+		err := redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
+			<-ctx.Done()
+			return c.Close()
+		})
+		wantErr(t, err, context.DeadlineExceeded)
+	})
+}
+
+func TestShutdown_ReportsConcurrentRelease(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		l := acquire(t, c.Mutex("a"))
+		c.meddle(deafen)
+		go func() { _ = l.Release(t.Context()) }()
+		synctest.Wait()
+		wantErr(t, c.Shutdown(t.Context()), redlock.ErrNoQuorum)
+	})
+}
+
+// hookedLocker passes the result of a successful Acquire through a hook.
+type hookedLocker struct {
+	redlock.Locker
+	hook func(l *redlock.Lease) error
+}
+
+func (h hookedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
+	l, err := h.Locker.Acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return l, h.hook(l)
+}
+
+func TestShutdown_StartsNoFunction(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		locker := hookedLocker{c.Mutex("a"), func(l *redlock.Lease) error {
+			c.meddle(deafen)
+			go func() { _ = l.Verify(t.Context()) }() // delays the release by Shutdown
+			synctest.Wait()
+			go func() { _ = c.Close() }()
+			synctest.Wait()
+			return nil
+		}}
+		wantErr(t, redlock.Do(t.Context(), locker, func(context.Context) error {
+			t.Error("the function runs under a lock that Shutdown is releasing")
+			return nil
+		}), redlock.ErrClosed)
+		time.Sleep(ttl)
 	})
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
+// errPermanent marks an Acquire that failed because permanent errors, such as a wrong password, rule out a quorum.
+var errPermanent = errors.New("trying again cannot help")
+
 // acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
 func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 	w := &waiter{call: t.begin(ctx, "Acquire")}
@@ -46,7 +49,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 			return lease, err
 		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
 		case permanent(res):
-			return nil, t.lost(res)
+			return nil, t.fail(res.Votes, class(res), errPermanent)
 		case waitsForItself(ctx, res) && isStuck(ctx):
 			return nil, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		case attempt == t.config.retry.Attempts:
@@ -112,6 +115,11 @@ func waitsForItself(ctx context.Context, res quorum.Result) bool {
 	return false
 }
 
+// refusedByOwnLease reports whether a TryAcquire failed because the calling function holds the lock.
+func (t *target) refusedByOwnLease(ctx context.Context, res quorum.Result) bool {
+	return !res.Interrupted && !res.Unreachable() && (t.blockedBy(ctx) || waitsForItself(ctx, res)) && isStuck(ctx)
+}
+
 // isStuck reports whether an Acquire with ctx must end before the function that runs under the lease of ctx. This is so
 // if the function itself calls it, or if ctx ends with the function's context. Only context.WithoutCancel prevents
 // that, and it also removes the deadline.
@@ -159,10 +167,12 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waiter) (*Leas
 	}
 	claim, res := t.client.engine.Acquire(waiting, req)
 	if claim == nil {
+		if w == nil && t.refusedByOwnLease(c.ctx, res) {
+			return nil, res, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
+		}
 		return nil, res, nil
 	}
 	if err := t.showToken(waiting, claim, &res); err != nil {
-		claim.Withdraw(0)
 		return nil, res, err
 	}
 	lease := newLease(c, req.Holder, claim, res)

@@ -87,7 +87,7 @@ type renewal struct {
 // startExtending starts automatic extension. The caller holds mu.
 func (l *Lease) startExtending() {
 	l.renewal.auto = true
-	l.renewal.begin(l.client.clock.Now(), l.interval(2))
+	l.renewal.begin(l.start, l.interval(2)) // not from now: slow masters or a fence check may have used most of the TTL
 	l.arm()
 }
 

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/quorum"
@@ -13,7 +14,8 @@ import (
 //
 // The guard gets the token under the name of the lock, or under each name of a group. It has to answer before the lease
 // runs out. If it refuses the token or cannot be asked, the lock is released, and the error of Acquire matches
-// ErrNotFenced and the error of the guard.
+// ErrNotFenced and the error of the guard. [Lead] tries again unless the token is stale. Closing the client cancels the
+// check and releases the lock; the error then matches [ErrClosed].
 //
 // Mutexes, groups and writers can have a guard. Semaphores and readers refuse it, as their holders work side by side.
 // Default, also for nil: no guard.
@@ -21,20 +23,55 @@ func WithFence(g fencing.Guard) Option {
 	return lockOption(func(c *lockConfig) { c.fence = g })
 }
 
-// showToken shows the token of a new lease to the guard, if there is one. The time that this takes counts.
-func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum.Result) error {
+// showToken shows the token of a new lease to the guard, if there is one. The time that this takes counts. If it
+// returns an error, it has rolled the claim back.
+func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
 	if t.config.fence == nil {
 		return nil
 	}
 	within, cancel := context.WithTimeout(ctx, res.Left)
 	defer cancel()
+	checked, aborted := make(chan struct{}), make(chan bool, 1)
+	go func() {
+		select {
+		case <-checked:
+			aborted <- false
+		case <-t.client.closed:
+			cancel()
+			claim.Withdraw(0) // now, because a guard that ignores its context can outlive the connections
+			aborted <- true
+		}
+	}()
+	defer func() {
+		close(checked)
+		if <-aborted {
+			err = t.fail(nil, ErrClosed)
+		} else if err != nil {
+			claim.Withdraw(0)
+		}
+	}()
 	for _, name := range t.names {
 		if err := t.config.fence.Check(within, name, fencing.Token(claim.Token())); err != nil {
-			return t.fail(nil, ErrNotFenced, err)
+			return t.fail(nil, ErrNotFenced, &fenceError{err, t})
 		}
 	}
 	if res.Left = res.Span - t.client.clock.Since(res.Start); res.Left <= 0 {
-		return t.fail(nil, ErrNotFenced, context.DeadlineExceeded)
+		return t.fail(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
 	}
 	return nil
+}
+
+// fenceError is the error of a guard. It carries the lock so that Lead, which has only a Locker, can reach the logger.
+type fenceError struct {
+	err    error
+	target *target
+}
+
+func (e *fenceError) Error() string { return e.err.Error() }
+
+func (e *fenceError) Unwrap() error { return e.err }
+
+func (e *fenceError) logRetry() {
+	e.target.client.journal.write(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
+		slog.String("name", brief(e.target.name)), slog.Any("error", e.err))
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/fencing"
@@ -76,5 +79,84 @@ func TestLocksWithoutOrderRefuseAGuard(t *testing.T) {
 			wantErr(t, err, redlock.ErrInvalid)
 		}
 		release(t, acquire(t, c.Semaphore("a", 2, redlock.WithFence(nil))))
+	})
+}
+
+// fenceAfter is a guard that accepts every token after d.
+func fenceAfter(d time.Duration) redlock.Option {
+	return redlock.WithFence(fencingtest.GuardFunc(func(ctx context.Context, _ string, _ fencing.Token) error {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}))
+}
+
+func TestLead_RetriesFenceErrors(t *testing.T) {
+	t.Run("the storage is down for a second", func(t *testing.T) {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			back := time.Now().Add(time.Second)
+			guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+				if time.Now().Before(back) {
+					return errors.New("connection refused")
+				}
+				return nil
+			})
+			var log strings.Builder
+			c := w.client(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+			wantErr(t, redlock.Lead(t.Context(), c.Mutex("a", redlock.WithFence(guard)), nothing), nil)
+			wantErr(t, c.Close(), nil)
+			if n := strings.Count(log.String(), "connection refused"); n != 1 {
+				t.Errorf("the outage was logged %d times, want once", n)
+			}
+		})
+	})
+	t.Run("WithWait ends while the guard is asked", func(t *testing.T) {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			l := acquire(t, w.client().Mutex("a"))
+			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
+			wantErr(t, redlock.Lead(t.Context(), w.client().Mutex("a", fenceAfter(50*ms), redlock.WithWait(time.Second)), nothing), nil)
+		})
+	})
+}
+
+func TestClose_CancelsFenceCheck(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c, done := w.client(), make(chan error)
+		go func() { done <- redlock.Do(t.Context(), c.Mutex("a", fenceAfter(3*time.Second)), nothing) }()
+		synctest.Wait()
+		closed := c.Close()
+		wantTook(t, 0, func() { wantErr(t, <-done, redlock.ErrClosed) })
+		wantErr(t, closed, nil)
+		w.wantFree()
+	})
+}
+
+func TestFence_SlowCheckExtendsInTime(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		wantErr(t, redlock.Do(t.Context(), w.client().Mutex("a", fenceAfter(8500*ms)), func(context.Context) error {
+			time.Sleep(ttl)
+			return nil
+		}), nil)
+		l := acquire(t, w.client().Mutex("b", fenceAfter(valid(ttl)-10*ms), redlock.WithAutoExtend(true)))
+		time.Sleep(ttl)
+		release(t, l)
+	})
+}
+
+func TestClose_ReleasesDespiteHungFence(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		hung := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+			time.Sleep(ttl / 2)
+			return nil
+		})
+		c, done := w.client(redlock.WithFence(hung)), make(chan error)
+		go func() { done <- redlock.Do(t.Context(), c.Mutex("a"), nothing) }()
+		synctest.Wait()
+		wantErr(t, c.Close(), nil)
+		wantErr(t, <-done, redlock.ErrClosed)
+		w.wantFree()
 	})
 }

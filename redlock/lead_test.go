@@ -258,3 +258,17 @@ func TestLeadReleasesWhenItsFunctionPanics(t *testing.T) {
 		_ = redlock.Lead(t.Context(), w.client().Mutex("a"), func(context.Context) error { panic("value") })
 	})
 }
+
+func TestLead_RetriesUnknownErrors(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		back := time.Now().Add(time.Minute)
+		locker := hookedLocker{w.client().Mutex("a"), func(l *redlock.Lease) error {
+			if time.Now().After(back) {
+				return nil
+			}
+			release(t, l)
+			return errLost
+		}}
+		wantErr(t, redlock.Lead(t.Context(), locker, nothing), nil)
+	})
+}

@@ -241,7 +241,7 @@ func (l *Lease) firstDue() time.Duration {
 		due = min(due, l.target.config.maxHold-l.client.clock.Since(l.born))
 	}
 	if l.renewal.auto {
-		due = min(due, l.renewal.next())
+		due = min(due, l.renewal.next()-l.took)
 	}
 	return due
 }

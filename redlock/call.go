@@ -8,6 +8,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/softwait"
 )
 
 // call is a call of Acquire or TryAcquire that has not returned yet.
@@ -35,6 +36,12 @@ func (c *call) end(l *Lease, err error) {
 	if err == nil {
 		return
 	}
+	if c.isProvisional(err) {
+		if !c.waiting {
+			return
+		}
+		err = c.target.fail(nil, context.DeadlineExceeded) // every WaitEvent needs an AcquireEvent to end it
+	}
 	c.tell(func(a Acquisition, now time.Time) Event {
 		e := AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Err: err}
 		if failure, ok := errors.AsType[*Error](err); ok {
@@ -42,6 +49,12 @@ func (c *call) end(l *Lease, err error) {
 		}
 		return e
 	})
+}
+
+// isProvisional reports whether the caller will follow the failure err with TryAcquire: see [softwait.ErrExpired].
+func (c *call) isProvisional(err error) bool {
+	return errors.Is(context.Cause(c.ctx), softwait.ErrExpired) &&
+		errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrNotAcquired)
 }
 
 // won tells the observers that l was acquired by a round with this result.

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redquorum/locks/internal/softwait"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -131,7 +132,7 @@ type patient struct {
 
 func (p patient) Acquire(ctx context.Context) (*redlock.Lease, error) {
 	if p.limit > 0 {
-		waiting, cancel := context.WithTimeout(ctx, p.limit)
+		waiting, cancel := context.WithTimeoutCause(ctx, p.limit, softwait.ErrExpired)
 		defer cancel()
 		lease, err := p.Locker.Acquire(waiting)
 		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, redlock.ErrNotAcquired) {

@@ -282,3 +282,47 @@ func TestAHandlerThatPanicsLeavesNoLock(t *testing.T) {
 		t.Errorf("status %d", w.Code)
 	}
 }
+
+func TestMiddleware_NestedWithoutWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := fakelock.New(t)
+		serve(t.Context(), f, "7", func(_ http.ResponseWriter, r *http.Request) {
+			if w := serve(r.Context(), f, "7", created, httplock.WithWait(0)); w.Code != http.StatusInternalServerError {
+				t.Errorf("status %d, want 500", w.Code)
+			}
+			ran, err := redlock.TryDo(r.Context(), f.Client().Mutex("order:7"), func(context.Context) error { return nil })
+			if ran || err != nil {
+				t.Errorf("nested TryDo = %t, %v, want false, nil", ran, err)
+			}
+		})
+	})
+}
+
+func TestMiddleware_DistantMastersAreNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := fakelock.New(t)
+		for i := range 3 {
+			f.Node(i).Delay(120 * time.Millisecond)
+		}
+		waiting := map[int64]bool{}
+		detach := f.Client().Observe(func(_ context.Context, e redlock.Event) {
+			switch e := e.(type) {
+			case redlock.WaitEvent:
+				waiting[e.ID] = true
+			case redlock.AcquireEvent:
+				delete(waiting, e.ID)
+				if errors.Is(e.Err, redlock.ErrNoQuorum) || e.Name == "order:alone" && e.Err != nil {
+					t.Errorf("false event: %v", e.Err)
+				}
+			}
+		})
+		for _, id := range []string{"alone", "7", "7"} {
+			go serve(t.Context(), f, id, created)
+		}
+		time.Sleep(time.Minute)
+		detach()
+		if len(waiting) > 0 {
+			t.Errorf("%d waits have no AcquireEvent", len(waiting))
+		}
+	})
+}

@@ -13,9 +13,6 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// errPermanent marks an Acquire that failed because permanent errors, such as a wrong password, rule out a quorum.
-var errPermanent = errors.New("trying again cannot help")
-
 // acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
 func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 	w := &waiter{call: t.begin(ctx, "Acquire")}
@@ -49,16 +46,16 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 			return lease, err
 		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
 		case permanent(res):
-			return nil, t.fail(res.Votes, class(res), errPermanent)
+			return nil, t.lost(res)
 		case waitsForItself(ctx, res) && isStuck(ctx):
 			return nil, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		case attempt == t.config.retry.Attempts:
-			return nil, t.lost(res, ErrAttemptsExhausted)
+			return nil, t.lost(w.queue.result(c.began), ErrAttemptsExhausted)
 		default:
 			w.wait(waiting, res, attempt)
 		}
 	}
-	last := w.queue.result()
+	last := w.queue.result(c.began)
 	failure := t.gaveUp(ctx, waiting, last)
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) && (t.blockedBy(ctx) || waitsForItself(ctx, last)) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)

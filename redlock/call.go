@@ -54,7 +54,7 @@ func (c *call) end(l *Lease, err error) {
 // isProvisional reports whether the caller will follow the failure err with TryAcquire: see [softwait.ErrExpired].
 func (c *call) isProvisional(err error) bool {
 	return errors.Is(context.Cause(c.ctx), softwait.ErrExpired) &&
-		errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrNotAcquired)
+		errors.Is(err, context.DeadlineExceeded) && !isTaken(err)
 }
 
 // won tells the observers that l was acquired by a round with this result.

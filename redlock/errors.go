@@ -44,8 +44,8 @@ var (
 
 	// ErrWouldDeadlock means that a function wants a lock that it holds itself, so it would wait for ever. Examples are
 	// the same mutex, a group that contains it, the writer of a read-write lock that it reads, and one more permit of a
-	// semaphore if it has all others. Acquire knows this from its context, even if the locks are from different
-	// clients. The error also matches ErrNotAcquired.
+	// semaphore if it has all others. Acquire and TryAcquire know this from their context, even if the locks are
+	// from different clients. The error also matches ErrNotAcquired.
 	//
 	// A goroutine that outlives the function may wait for the lock. Give it a context from context.WithoutCancel. If
 	// you add a time limit and the function has not ended by then, the error matches ErrWouldDeadlock too.
@@ -65,6 +65,9 @@ var (
 	// a key that the library uses itself. The error also matches ErrInvalid.
 	ErrInvalidName = fmt.Errorf("%w name", ErrInvalid)
 )
+
+// errPermanent marks an acquire that failed because permanent errors, such as a wrong password, rule out a quorum.
+var errPermanent = errors.New("trying again cannot help")
 
 // Error is the error of every operation. With errors.Is and errors.As you also find the errors of single masters in it.
 type Error struct {
@@ -251,6 +254,9 @@ func class(res quorum.Result) error {
 		return ErrNotAcquired
 	}
 }
+
+// isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead.
+func isTaken(err error) bool { return errors.Is(err, ErrNotAcquired) && !errors.Is(err, ErrUndecided) }
 
 // permanent reports whether trying again cannot help: so many masters gave a permanent error that there can be no
 // quorum.

@@ -61,7 +61,13 @@ func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, 
 	if err := l.begin(ctx, "extend"); err != nil {
 		return false, err
 	}
-	return l.conclude(ctx, l.ask(ttl))
+	x := l.ask(ttl)
+	res := x.Wait(ctx)
+	if l.client.engine.Reconnect(res) && l.Validity() > 0 {
+		x = l.ask(ttl)
+		res = x.Wait(ctx)
+	}
+	return l.conclude(ctx, x, res)
 }
 
 // ask asks the masters for an extension. The caller has the turn.
@@ -70,10 +76,9 @@ func (l *Lease) ask(ttl time.Duration) *quorum.Extension {
 	return l.claim.Extend(ttl)
 }
 
-// conclude waits for the extension, tells the observers, and gives the turn back.
-func (l *Lease) conclude(ctx context.Context, x *quorum.Extension) (retry bool, err error) {
+// conclude applies the result of an extension, tells the observers, and gives the turn back.
+func (l *Lease) conclude(ctx context.Context, x *quorum.Extension, res quorum.Result) (retry bool, err error) {
 	defer l.done()
-	res := x.Wait(ctx)
 	defer func() { l.tellExtension(x, res, err) }()
 	l.count(res)
 	if res.Won() {

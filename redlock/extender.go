@@ -153,7 +153,8 @@ func (x dueExtension) end(now time.Time) bool {
 		if !x.asked.Ready(now.Sub(x.at)) {
 			return false
 		}
-		_, err := l.conclude(context.Background(), x.asked)
+		ctx := context.Background()
+		_, err := l.conclude(ctx, x.asked, x.asked.Wait(ctx))
 		x.failed = err != nil
 	}
 	l.mu.Lock()

@@ -188,6 +188,9 @@ func (l *Lease) Verify(ctx context.Context) (err error) {
 	}
 	defer l.done()
 	res := l.claim.Verify(ctx)
+	if l.client.engine.Reconnect(res) {
+		res = l.claim.Verify(ctx)
+	}
 	if res.Won() {
 		return l.check("verify")
 	}

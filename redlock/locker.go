@@ -60,9 +60,9 @@ func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) 
 	return value, err
 }
 
-// TryDo is Do without waiting. If somebody else holds the lock, it skips fn and returns false and nil. If anything else
-// keeps it from getting the lock, such as an outage, it returns false and the error. If ran is true, fn has run, and
-// err is what Do would return.
+// TryDo is Do without waiting. It skips fn and returns false and nil only on evidence of a holder, a minimum hold or a
+// waiter ahead. If anything else keeps it from getting the lock, such as [ErrNoQuorum] or [ErrUndecided], it returns
+// false and the error. If ran is true, fn has run, and err is what Do would return.
 func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (ran bool, err error) {
 	if err := missing("do", l, fn == nil); err != nil {
 		return false, err
@@ -71,7 +71,7 @@ func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (r
 	switch {
 	case err == nil:
 		return run(ctx, lease, fn)
-	case errors.Is(err, ErrNotAcquired) && !isAny(err, ErrClosed, context.Canceled, context.DeadlineExceeded):
+	case isTaken(err) && !isAny(err, ErrClosed, context.Canceled, context.DeadlineExceeded):
 		return false, nil
 	default:
 		return false, err

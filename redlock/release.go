@@ -19,9 +19,9 @@ import (
 //
 // In every case the lease is over, and nothing extends it any more.
 //
-// Release returns when a majority of the masters has freed the lock. This normally takes one round trip, and never
-// longer than WithNodeTimeout allows. If the lease is being extended, Release waits for that first. A client runs 512
-// releases at a time, and more have to wait.
+// Release returns when a majority of the masters has freed the lock. This normally takes one round trip, which
+// WithNodeTimeout limits; on stale connections it is repeated once. If the lease is being extended, Release waits for
+// that first. A client runs 512 releases at a time, and more have to wait.
 func (l *Lease) Release(ctx context.Context) (err error) {
 	l = l.orNone()
 	tell := l.target.announce(ctx, "Release", l.target.config.ttl)
@@ -45,6 +45,12 @@ func (l *Lease) Release(ctx context.Context) (err error) {
 func (l *Lease) free(ctx context.Context) error {
 	began := time.Now()
 	res := l.claim.Release(ctx, l.restOfMinimum())
+	if l.client.engine.Reconnect(res) {
+		// Only success counts: a missing lock proves no loss now, as the first release may have arrived.
+		if again := l.claim.Release(ctx, l.restOfMinimum()); again.Won() {
+			res = again
+		}
+	}
 	var err error
 	switch {
 	case res.Won():

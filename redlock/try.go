@@ -130,7 +130,7 @@ func (t *target) lost(res quorum.Result, more ...error) error {
 	case res.Late:
 		e.reason = "the masters took so long to answer that nothing was left of the TTL"
 	case permanent(res):
-		e.reason = "trying again cannot help"
+		e.causes = append(e.causes, errPermanent)
 	}
 	return e
 }

@@ -33,8 +33,10 @@ type queue struct {
 	callers int
 	turn    chan struct{} // full while one of them has the turn
 
-	mu   sync.Mutex
-	last quorum.Result // the last result that was decided, whoever made the attempt; if there is none, the last one
+	mu      sync.Mutex
+	last    quorum.Result // the last result that was decided, whoever made the attempt; if there is none, the last one
+	taken   quorum.Result // the last result that showed a holder or a waiter ahead
+	takenAt time.Time
 }
 
 func newQueue(key turnKey) *queue {
@@ -78,12 +80,19 @@ func (q *queue) note(res quorum.Result) {
 	if !res.Interrupted || q.last.Interrupted {
 		q.last = res
 	}
+	if !res.Unreachable() && !res.Late && !res.Split() {
+		q.taken, q.takenAt = res, time.Now()
+	}
 }
 
-// result returns the last result: see note.
-func (q *queue) result() quorum.Result {
+// result returns the result to report to a caller that has waited since then. Votes often split during a hand-off, so
+// a split does not override evidence that the lock was taken during the wait.
+func (q *queue) result(since time.Time) quorum.Result {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.last.Split() && !q.takenAt.Before(since) {
+		return q.taken
+	}
 	return q.last
 }
 

@@ -52,6 +52,7 @@ var outcomes = []struct {
 	{redlock.ErrNoQuorum, noQuorum}, // even if the caller's time was over too
 	{redlock.ErrWaitExpired, expired},
 	{context.DeadlineExceeded, expired},
+	{redlock.ErrUndecided, failed},
 	{redlock.ErrNotAcquired, held},
 }
 

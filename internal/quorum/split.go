@@ -44,10 +44,12 @@ func (r Result) Split() bool {
 }
 
 // lacksEvidence reports whether the round is a refused acquire that needs more votes to tell a holder from a split
-// vote. A waiter need not know, as it tries again either way. The caller holds mu.
+// vote. A waiter only asks once, as it tries again either way. The caller holds mu.
 func (r *round) lacksEvidence() bool {
-	return r.acquire != nil && r.acquire.Ticket == nil && r.tally.Outcome() == Lost && !r.tally.Unreachable() &&
-		!Taken(r.votes(ErrNotAwaited))
+	if r.acquire == nil || r.acquire.Ticket != nil && !r.acquire.Ticket.New {
+		return false
+	}
+	return r.tally.Outcome() == Lost && !r.tally.Unreachable() && !Taken(r.votes(ErrNotAwaited))
 }
 
 // isStalled reports whether the round is an acquire on which a quorum has voted, and only unresponsive nodes could

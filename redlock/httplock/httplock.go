@@ -80,8 +80,8 @@ func Name(parts ...string) string {
 // A request that does not get the lock is answered with
 //
 //   - 409 Conflict if somebody else holds the lock, after a short wait: see WithStatus, WithWait and WithWaiting,
-//   - 503 Service Unavailable if too few masters answer, if the guard of redlock.WithFence cannot be asked or refuses
-//     the token, or if the lock client is closed,
+//   - 503 Service Unavailable if too few masters answer or their vote stays undecided, if the guard of
+//     redlock.WithFence cannot be asked or refuses the token, or if the lock client is closed,
 //   - 400 Bad Request if the lock's name is too long or otherwise not acceptable,
 //   - 500 Internal Server Error if there is a mistake in your program: the lock's name is empty, its options are not
 //     acceptable, it is a nil pointer, or the request holds the same lock already.
@@ -135,7 +135,7 @@ func (p patient) Acquire(ctx context.Context) (*redlock.Lease, error) {
 		waiting, cancel := context.WithTimeoutCause(ctx, p.limit, softwait.ErrExpired)
 		defer cancel()
 		lease, err := p.Locker.Acquire(waiting)
-		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, redlock.ErrNotAcquired) {
+		if !errors.Is(err, context.DeadlineExceeded) || isTaken(err) {
 			return lease, err
 		}
 	}
@@ -156,11 +156,16 @@ func (c *config) answer(err error) answer {
 		return answer{http.StatusBadRequest, "The request has a value that is too long or not allowed.", false, false}
 	case errors.Is(err, redlock.ErrInvalid), errors.Is(err, redlock.ErrWouldDeadlock):
 		return answer{http.StatusInternalServerError, "The request could not be processed.", false, true}
-	case errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrClosed):
+	case isTaken(err) && !errors.Is(err, redlock.ErrClosed):
 		return answer{c.held, "Another request is being processed. Please try again in a moment.", true, false}
 	default:
 		return answer{http.StatusServiceUnavailable, "The service is not available at the moment. Please try again later.", true, true}
 	}
+}
+
+// isTaken reports whether err is evidence that another request has the lock.
+func isTaken(err error) bool {
+	return errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided)
 }
 
 // isNameless reports whether the lock's name is empty.

@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -70,6 +71,9 @@ func (l *lane) finishLogin() error {
 	l.pending = nil
 	if p.err != nil {
 		l.failed = time.Now()
+		if !errors.Is(p.err, errSentinel) { // the Sentinel may have named another master
+			l.disconnect()
+		}
 		return p.err
 	}
 	l.disconnect() // waits for the calls in flight, so that none is overtaken
@@ -152,17 +156,27 @@ func (l *lane) replaceBroken() {
 }
 
 // followMaster keeps the lane on the master that the Sentinels name, which only a new connection reveals. It starts a
-// replacement after half of FailoverLag, and after all of it holds calls back until the replacement is up. If that takes
-// longer than the node timeout, the Sentinel is presumed hung and the old connection stays in use.
+// replacement after half of FailoverLag, and after all of it holds calls back until the replacement is up. Only if the
+// Sentinel does not answer within the node timeout does the old connection stay in use.
 //
-// It reports whether the login has finished.
+// It reports whether calls must wait for the new connection.
 func (l *lane) followMaster() bool {
 	age := time.Since(l.born)
 	if age < FailoverLag/2 || time.Since(l.failed) < FailoverLag/2 {
 		return false
 	}
 	l.startLogin()
-	return age >= FailoverLag && l.pending.wait(l.limit-time.Since(l.pending.began))
+	switch {
+	case age < FailoverLag:
+		return false
+	case l.pending.wait(l.limit - time.Since(l.pending.began)):
+		return true
+	case errors.Is(l.stalled(), errSentinel):
+		return false
+	default:
+		l.disconnect()
+		return true
+	}
 }
 
 func (l *lane) disconnect() {

@@ -36,8 +36,8 @@ type dialer struct {
 	limit         time.Duration
 	reach         time.Duration // the limit of dial, without discovery
 
-	inFlight           atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
-	dialing, resolving atomic.Bool
+	inFlight             atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
+	resolving, connected atomic.Bool  // progress of the last race
 }
 
 // newDialer returns the dialer for a client with these options.
@@ -62,7 +62,7 @@ func newDialer(opt *redis.Options, limit time.Duration) *dialer {
 // stalled returns the error for a connection that takes too long, by the step that it is in.
 func (d *dialer) stalled() error {
 	switch {
-	case !d.dialing.Load():
+	case d.connected.Load():
 		return errSlowLogin
 	case d.addr == FailoverAddr:
 		return errSentinel
@@ -114,8 +114,7 @@ type dialled struct {
 // first attempt is given time for discovery.
 func (d *dialer) race(ctx context.Context) (net.Conn, error) {
 	d.resolving.Store(false)
-	d.dialing.Store(true)
-	defer d.dialing.Store(false)
+	d.connected.Store(false)
 	ctx, cancel := context.WithCancel(ctx) // ends the other attempts too
 	defer cancel()
 	deadline := time.NewTimer(d.reach)
@@ -136,7 +135,8 @@ func (d *dialer) race(ctx context.Context) (net.Conn, error) {
 		}
 		select {
 		case r := <-results:
-			return r.conn, r.err
+			d.connected.Store(r.err == nil)
+			return r.conn, d.blame(r.err)
 		case <-ticks.C:
 		case <-deadline.C:
 			return nil, d.stalled()
@@ -144,6 +144,14 @@ func (d *dialer) race(ctx context.Context) (net.Conn, error) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// blame marks the error of a dial that failed at the Sentinels. go-redis wraps their errors, but not the master's.
+func (d *dialer) blame(err error) error {
+	if _, ofMaster := err.(*net.OpError); err == nil || ofMaster || d.addr != FailoverAddr { //nolint:errorlint // see above
+		return err
+	}
+	return fmt.Errorf("%w: %w", errSentinel, err)
 }
 
 // allowDiscovery returns a context for dial, and postpones deadline while that dial looks for the master's address.

@@ -44,6 +44,7 @@ func (h *hello) judge(server map[string]any, err error) error {
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
+	case errors.Is(err, errSentinel):
 	case server["mode"] == "sentinel":
 		return unfitError("this is the port of a Sentinel: use the port of the master")
 	case redis.IsMaxClientsError(err):

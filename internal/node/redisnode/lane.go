@@ -103,7 +103,7 @@ func (l *lane) run() {
 		case l.wire == nil:
 			l.connect()
 		case l.pending.finished():
-			_ = l.finishLogin() // on failure the old connection stays in use
+			_ = l.finishLogin() // only a replacement, so no call fails with it
 		case l.isExpired():
 			l.disconnect()
 		case l.wire.spent.Load():

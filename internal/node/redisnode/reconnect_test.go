@@ -260,3 +260,38 @@ func TestSentinel_IsBlamedForHungDial(t *testing.T) {
 		}
 	})
 }
+
+func TestSentinel_LeavesOldMasterOnceItHasAnswered(t *testing.T) {
+	for _, fault := range []string{"slow login", "failed login", "refused connection"} {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := new(pipeServer)
+				var failedOver atomic.Bool
+				n := s.open(t, redis.Options{
+					Addr: FailoverAddr,
+					Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+						if failedOver.Load() && fault == "refused connection" {
+							return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+						}
+						return s.dial(ctx, network, addr)
+					},
+					OnConnect: func(ctx context.Context, _ *redis.Conn) error {
+						if !failedOver.Load() {
+							return nil
+						}
+						if fault == "slow login" {
+							<-ctx.Done()
+						}
+						return io.EOF
+					},
+				})
+				wantReply(t, n, 0)
+				failedOver.Store(true)
+				time.Sleep(FailoverLag)
+				if verify(n) == nil {
+					t.Error("the call went to the old master")
+				}
+			})
+		})
+	}
+}

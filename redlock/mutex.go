@@ -39,7 +39,7 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.a
 //
 // It normally takes one round trip, or two if the masters have to agree on a token. [WithNodeTimeout] limits each. An
 // attempt that fails on stale connections is repeated once. A split vote is retried for up to two node timeouts, and
-// beyond that only while new competitors keep appearing, up to 12 attempts in all.
+// beyond that only while new competitors keep appearing, up to 20 node timeouts after the call.
 //
 // The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well
 // if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters answered.

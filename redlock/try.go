@@ -10,8 +10,11 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// maxContestedAttempts limits the attempts of a try that keeps meeting new competitors after its deadline.
-const maxContestedAttempts = 12
+// A try that keeps meeting new competitors retries beyond its deadline, within both of these limits.
+const (
+	maxContestedAttempts = 12
+	maxContestedTimeouts = 20 // node timeouts since the call
+)
 
 // try makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
 // callers could leave a free lock (I9).
@@ -37,11 +40,13 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 		case attempt == 1:
 			deadline = t.splitDeadline(c.began, res)
 		}
-		delay := tryDelay(attempt, res, t.client.chance)
-		if contested := seen.add(res.Votes); !contested || attempt >= maxContestedAttempts {
-			if delay = min(delay, time.Until(deadline)-res.RoundTrip); delay <= 0 {
-				return nil, t.lost(res)
-			}
+		until := deadline
+		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
+			until = c.began.Add(maxContestedTimeouts * t.config.limit)
+		}
+		delay := min(tryDelay(attempt, res, t.client.chance), time.Until(until)-res.RoundTrip)
+		if delay <= 0 {
+			return nil, t.timedOut(res)
 		}
 		if !t.client.pause(ctx, delay) {
 			return nil, t.gaveUp(ctx, ctx, res)
@@ -53,15 +58,32 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 // competitor, and a repeated one a lease or a leftover.
 type holderSet map[string]bool
 
-// add adds the holders that votes name, and reports whether one was new.
-func (s holderSet) add(votes []node.Vote) bool {
-	before := len(s)
+// add adds the holders that votes name. It reports whether there are new ones, whose rollback would leave a quorum free.
+func (s holderSet) add(votes []node.Vote) (contested bool) {
+	var competitors []string
+	winnable := 0
 	for _, v := range votes {
+		if v.Verdict == node.Unknown || v.Reason == node.Held && s[v.Holder] {
+			continue
+		}
+		winnable++
 		if v.Reason == node.Held {
-			s[v.Holder] = true
+			competitors = append(competitors, v.Holder)
 		}
 	}
-	return len(s) > before
+	for _, holder := range competitors {
+		s[holder] = true
+	}
+	return len(competitors) > 0 && winnable >= quorum.Size(len(votes))
+}
+
+// timedOut returns the error of a try whose last attempt was not final. A reservation that persists is evidence of
+// waiters; anything else is undecided.
+func (t *target) timedOut(last quorum.Result) error {
+	if t.inOrder() {
+		return t.fail(last.Votes, ErrUndecided)
+	}
+	return t.lost(last)
 }
 
 // isFinal reports whether a try ends with the failed attempt res. seen has the holders that it met before.
@@ -92,14 +114,15 @@ func (t *target) splitDeadline(began time.Time, first quorum.Result) time.Time {
 	return began.Add(t.config.limit)
 }
 
-// tryDelay is splitDelay for a try. Callers that got no vote let the few that did go first, and repeated collisions
-// spread all of them over several round trips.
+// tryDelay is splitDelay for a try. Callers that got no vote back off exponentially, so that the few that did can find a
+// winner however many callers there are.
 func tryDelay(attempt int, res quorum.Result, chance drift.Chance) time.Duration {
-	delay := splitDelay(attempt, res, chance) + chance.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)
-	if res.Granted() == 0 {
-		delay += 3 * res.RoundTrip
+	delay := splitDelay(attempt, res, chance)
+	if res.Granted() > 0 {
+		return delay + chance.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)
 	}
-	return delay
+	backoff := res.RoundTrip << min(2*attempt, 6)
+	return delay + backoff + chance.Below(backoff+1)
 }
 
 // attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it

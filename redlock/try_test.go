@@ -56,7 +56,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 						})
 					}
 					tries.Wait()
-					if winners.Load() != 1 || time.Since(began) > limit+max(2*limit, 10*tt.roundTrip)+tt.roundTrip {
+					if winners.Load() != 1 || time.Since(began) > 20*limit {
 						t.Errorf("%d winners after %v", winners.Load(), time.Since(began))
 					}
 				})
@@ -157,4 +157,35 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Every master is full, but never twice of the same holder.
+func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c, competitor := w.client(), 0
+		c.meddle(only(node.Acquire, func(*node.Op) fault {
+			competitor++
+			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, More: true, Holder: fmt.Sprint(competitor)}}
+		}))
+		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
+		wantErr(t, err, redlock.ErrUndecided)
+	})
+}
+
+func TestTry_LosersDoNotProlongEachOther(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, w *world) {
+		for _, n := range w.nodes[2:] {
+			take(t, n, "a", "holder", ttl)
+		}
+		c, competitor := w.client(), 0
+		c.lines[4].meddle(cut)
+		c.lines[0].meddle(only(node.Acquire, func(*node.Op) fault {
+			competitor++
+			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint(competitor)}}
+		}))
+		c.lines[1].meddle(latency(20 * ms))
+		if d := took(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > 3*limit {
+			t.Errorf("a try that could not win took %v", d)
+		}
+	})
 }

@@ -35,6 +35,9 @@ type Fake struct {
 	losing map[string]bool // holders whose leases Lose is ending
 	locks  map[string]lock // all that the code has asked for, by key
 	theirs map[string]bool // names that were passed to Hold; false after Free
+
+	prefix   *string                           // what precedes a name in its key; nil until New has probed it
+	blockers map[string]map[node.Primitive]int // how many holders Hold has placed, by name and kind of lock
 }
 
 // taken is a lease, and the line of code that acquired it.
@@ -68,6 +71,7 @@ func New(tb testing.TB, opts ...Option) *Fake {
 	f := &Fake{
 		tb: tb, born: time.Now(), checksLeak: c.checksLeak,
 		losing: map[string]bool{}, locks: map[string]lock{}, theirs: map[string]bool{},
+		blockers: map[string]map[node.Primitive]int{},
 	}
 	lines := make([]node.Node, c.nodes)
 	for i := range lines {
@@ -80,6 +84,7 @@ func New(tb testing.TB, opts ...Option) *Fake {
 		tb.Fatalf("fakelock: %v", err)
 	}
 	f.client = client
+	_, _ = client.Mutex(probeName).Inspect(context.Background()) // see recordInspected
 	tb.Cleanup(f.end)
 	return f
 }

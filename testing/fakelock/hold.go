@@ -15,11 +15,13 @@ const (
 	tenure = time.Minute
 	// mostPermits is the maximum number of permits that somebody else takes, one by one.
 	mostPermits = 20
+	// probeName is the lock that New inspects to learn the key prefix.
+	probeName = "fakelock probe"
 )
 
 // Hold lets somebody else hold the name until you call Free. That blocks every kind of lock with this name: the mutex,
 // every group that contains it, all permits of a semaphore, and both sides of a read-write lock. TryAcquire fails with
-// an error that matches redlock.ErrNotAcquired, and Acquire waits.
+// an error that matches redlock.ErrNotAcquired, Acquire waits, and Inspect reports the other holder.
 //
 // If your code holds the lock already, it keeps it. After its release somebody else gets the lock, unless your code is
 // waiting for it. If your code never asks for the name, the test's log says so.
@@ -53,12 +55,28 @@ func (f *Fake) free(names ...string) {
 				rest.Kind, rest.Holder = node.Release, v.Holder
 				n.master.Run(rest)
 			}
-			for _, p := range []node.Primitive{node.Mutex, node.Writer, node.Semaphore} {
-				for i := range mostPermits {
+			for p, count := range f.blockers[l.name] {
+				for i := range count {
 					n.master.Run(theirs(node.Release, p, l.keys, i))
 				}
+				if p == node.Writer {
+					n.master.Run(theirs(node.Leave, p, l.keys, 0))
+				}
 			}
-			n.master.Run(theirs(node.Leave, node.Writer, l.keys, 0))
+		}
+		delete(f.blockers, l.name)
+	}
+}
+
+// recordInspected adds inspected locks to f.locks. The call hook does not report Inspect, so their names are derived
+// from their keys. The first call is the probe from New, which reveals the key prefix. The caller holds mu.
+func (f *Fake) recordInspected(keys []node.Keys) {
+	if f.prefix == nil {
+		f.prefix = new(strings.TrimSuffix(keys[0].Lock, probeName))
+	}
+	for _, k := range keys {
+		if name := strings.TrimPrefix(k.Lock, *f.prefix); name != probeName {
+			f.locks[k.Lock] = lock{name, k}
 		}
 	}
 }
@@ -68,6 +86,9 @@ func (f *Fake) free(names ...string) {
 func (f *Fake) precede(m *memnode.Master, op *node.Op) *node.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if op.Kind == node.Inspect {
+		f.recordInspected(op.Keys)
+	}
 	for i := range op.Keys {
 		if !f.theirs[f.locks[op.Keys[i].Lock].name] {
 			continue
@@ -77,18 +98,23 @@ func (f *Fake) precede(m *memnode.Master, op *node.Op) *node.Op {
 			fewer := *op
 			fewer.Permits, op = mostPermits, &fewer
 		}
-		take(m, op, op.Keys[i])
+		f.take(m, op, op.Keys[i])
 	}
 	return op
 }
 
-// take lets somebody else acquire all that is free of what op asks for, and keep what they have.
-func take(m *memnode.Master, op *node.Op, keys node.Keys) {
+// take lets somebody else acquire all that is free of what op asks for, and keep what they have. The caller holds mu.
+func (f *Fake) take(m *memnode.Master, op *node.Op, keys node.Keys) {
 	p := op.Primitive
 	if p == node.Reader {
 		p = node.Writer // a reader would let others read too
 	}
-	for i := range max(1, op.Permits) {
+	name, count := f.locks[keys.Lock].name, max(1, op.Permits)
+	if f.blockers[name] == nil {
+		f.blockers[name] = map[node.Primitive]int{}
+	}
+	f.blockers[name][p] = max(f.blockers[name][p], count)
+	for i := range count {
 		their := theirs(node.Extend, p, keys, i)
 		their.Permits = op.Permits
 		if m.Run(their).Verdict != node.Granted {

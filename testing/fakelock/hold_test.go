@@ -284,3 +284,39 @@ func TestFreeEndsAMinimumHold(t *testing.T) {
 		}
 	}
 }
+
+func TestHold_VisibleToInspect(t *testing.T) {
+	for _, prefix := range []string{"lock", "", "a:b"} {
+		fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithKeyPrefix(prefix)))
+		c := fake.Client()
+		for kind, inspect := range map[string]func(context.Context) (*redlock.Status, error){
+			"mutex":     c.Mutex("mutex").Inspect,
+			"group":     c.Group([]string{"a", "group"}).Inspect,
+			"semaphore": c.Semaphore("semaphore", 2).Inspect,
+			"rw":        c.RWMutex("rw").Inspect,
+		} {
+			fake.Hold(kind)
+			for _, want := range []redlock.State{redlock.StateFull, redlock.StateFree} {
+				if s, err := inspect(t.Context()); err != nil || s.State != want {
+					t.Errorf("prefix %q, %s: Inspect = %+v, %v; want %s", prefix, kind, s, err, want)
+				}
+				fake.Free(kind)
+			}
+		}
+	}
+}
+
+// Allocations measure the number of scripts, independent of machine speed.
+func TestFreeAll_CostsNoMoreThanLocking(t *testing.T) {
+	fake := fakelock.New(t)
+	use := func() {
+		fake.Hold("held")
+		wantTaken(t, fake.Client().Mutex("held"))
+		wantFree(t, fake.Client().Mutex("free"))
+	}
+	locking := testing.AllocsPerRun(5, use)
+	both := testing.AllocsPerRun(5, func() { use(); fake.FreeAll() })
+	if both > 2*locking {
+		t.Errorf("%v allocations for locking, %v more for FreeAll", locking, both-locking)
+	}
+}

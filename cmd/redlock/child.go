@@ -1,15 +1,18 @@
 package main
 
 import (
+	"bufio"
+	"errors"
 	"os"
 	"os/exec"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 )
 
-// child is the command: the process that redlock has started, and those in its process group. child_unix.go and
-// child_windows.go have what differs between systems: signal, kill, sweep and foreground.
+// child is the command: the process that redlock has started, and its descendants. child_unix.go and child_windows.go
+// implement process for each system.
 type child struct {
 	process             // as the system knows it
 	exited  chan ending // receives one
@@ -27,12 +30,18 @@ func startChild(path string, argv, env []string) (*child, error) {
 		signal.Notify(make(chan os.Signal, 1), sig) // nobody listens
 	}
 	c := &child{exited: make(chan ending, 1)}
+	start := func(path string, argv []string) error {
+		return c.start(&exec.Cmd{Path: path, Args: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+	}
 	started := make(chan error, 1)
 	go func() {
 		// On Linux the child is killed when the thread that has started it ends. So this thread stays until the child is gone.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		err := c.start(&exec.Cmd{Path: path, Args: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
+		err := start(path, argv)
+		if errors.Is(err, syscall.ENOEXEC) && isText(path) {
+			err = start("/bin/sh", append([]string{"sh", "--", path}, argv[1:]...))
+		}
 		started <- err
 		if err == nil {
 			c.exited <- c.reap()
@@ -44,14 +53,23 @@ func startChild(path string, argv, env []string) (*child, error) {
 	return c, nil
 }
 
-// catch returns the signals that are passed on to the command. If this process was told to ignore one, as nohup(1) does
-// with HUP, it stays ignored here and in the command.
-func catch() <-chan os.Signal {
-	signals := make(chan os.Signal, 16)
-	for _, sig := range forwarded {
+// catch relays signals to c. If this process was told to ignore one, as nohup(1) does with HUP, it stays ignored here
+// and in the command.
+func catch(c chan<- os.Signal, signals []os.Signal) {
+	for _, sig := range signals {
 		if !signal.Ignored(sig) {
-			signal.Notify(signals, sig)
+			signal.Notify(c, sig)
 		}
 	}
-	return signals
+}
+
+// isText reports whether a file can be a shell script. Like a shell, it looks for NUL in the first line.
+func isText(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	line, _ := bufio.NewReader(f).ReadSlice('\n') // a partial line is enough
+	return !slices.Contains(line, 0)
 }

@@ -19,6 +19,9 @@ var (
 	// forwarded are the signals that are passed on to the command.
 	forwarded = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
 
+	// userSignals are passed on to the command alone, as they would terminate children that do not handle them.
+	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
+
 	// muted are signals that must not stop or end this process while the command runs. TSTP (Ctrl-Z) would stop the
 	// extensions but not the command. PIPE would end redlock, without a release, if nobody reads its messages. They are
 	// caught and not ignored, as the command would ignore them too.
@@ -44,9 +47,12 @@ type process struct {
 	id       int
 	stopped  atomic.Bool // it wants the terminal
 	terminal bool        // it has got the terminal
+
+	descendants descendants
 }
 
 func (p *process) start(cmd *exec.Cmd) error {
+	p.descendants.track()
 	cmd.SysProcAttr = attributes()
 	if err := cmd.Start(); err != nil {
 		return err
@@ -55,8 +61,8 @@ func (p *process) start(cmd *exec.Cmd) error {
 	return cmd.Process.Release() // reap waits itself, as Wait does not report stops
 }
 
-// reap waits until the command has ended. It waits for all children. The first process of a container also gets the
-// orphans of others, and they would stay as zombies.
+// reap waits until the command has ended. It waits for all children. On Linux these include adopted orphans, which
+// would otherwise stay as zombies.
 func (p *process) reap() ending {
 	for {
 		var status unix.WaitStatus
@@ -77,25 +83,64 @@ func (p *process) reap() ending {
 	}
 }
 
-// signal sends a signal to the group. A stopped process must continue to handle it.
+// signal sends sig to the command's process group, or one of userSignals to the command alone.
 func (p *process) signal(sig os.Signal) {
-	if number, ok := sig.(syscall.Signal); ok {
-		_ = unix.Kill(-p.id, number) // fails if the group is gone or belongs to another user: see runLong
-		_ = unix.Kill(-p.id, unix.SIGCONT)
+	if slices.Contains(userSignals, sig) {
+		deliver(p.id, sig)
+	} else {
+		deliver(-p.id, sig)
 	}
 }
 
-func (p *process) kill() { _ = unix.Kill(-p.id, unix.SIGKILL) }
+// signalOtherGroups sends sig to the descendants that have left the command's process group.
+func (p *process) signalOtherGroups(sig os.Signal) {
+	for group := range p.descendants.groups() {
+		if group != p.id {
+			deliver(-group, sig)
+		}
+	}
+}
 
-// sweep kills what the command has left in its group, waits until it is gone, and takes back the terminal. It reports
-// whether there was anything. Call it directly after reap, when no other group can have the same id yet.
+// deliver sends sig to a target of kill(2). A stopped process must continue to handle it.
+func deliver(target int, sig os.Signal) {
+	if number, ok := sig.(syscall.Signal); ok {
+		_ = unix.Kill(target, number) // fails if the target is gone or belongs to another user: see runLong
+		_ = unix.Kill(target, unix.SIGCONT)
+	}
+}
+
+func (p *process) kill() {
+	p.signal(unix.SIGKILL)
+	p.signalOtherGroups(unix.SIGKILL)
+}
+
+// hasLeftovers reports whether any descendant that can be signaled remains. Call it only after reap has returned.
+func (p *process) hasLeftovers() bool {
+	for { // zombies count as members of their group
+		if id, _ := unix.Wait4(-1, nil, unix.WNOHANG, nil); id <= 0 {
+			break
+		}
+	}
+	if unix.Kill(-p.id, 0) == nil {
+		return true
+	}
+	for group := range p.descendants.groups() {
+		if unix.Kill(-group, 0) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// sweep kills leftover processes, waits until they are gone, and takes back the terminal. It reports whether there were
+// any. Call it only after reap has returned.
 func (p *process) sweep() (left bool) {
 	limit := time.After(sweepLimit)
 	ticker := time.NewTicker(time.Millisecond)
 	defer ticker.Stop()
-	for unix.Kill(-p.id, unix.SIGKILL) == nil { // this also finds dead members until their parent has waited for them
+	for p.hasLeftovers() {
 		left = true
-		_, _ = unix.Wait4(-p.id, nil, unix.WNOHANG, nil) // the parent may be this process, if it is the first of a container
+		p.kill()
 		select {
 		case <-ticker.C:
 			continue

@@ -11,8 +11,9 @@ import (
 
 var (
 	// forwarded are the signals that are passed on to the command.
-	forwarded = []os.Signal{os.Interrupt, syscall.SIGTERM}
-	muted     []os.Signal
+	forwarded   = []os.Signal{os.Interrupt, syscall.SIGTERM}
+	userSignals []os.Signal
+	muted       []os.Signal
 )
 
 // endBy does nothing, as no signal ends a process on Windows.
@@ -93,11 +94,26 @@ func (p *process) signal(os.Signal) {
 
 func (p *process) kill() { _ = windows.TerminateJobObject(p.job, killed) }
 
+// signalOtherGroups does nothing, as only kill reaches the whole job.
+func (p *process) signalOtherGroups(os.Signal) {}
+
+// hasLeftovers reports whether any process of the job is still running.
+func (p *process) hasLeftovers() bool {
+	var info struct { // JOBOBJECT_BASIC_ACCOUNTING_INFORMATION
+		_                        [4]int64
+		_, _, activeProcesses, _ uint32
+	}
+	err := windows.QueryInformationJobObject(p.job, windows.JobObjectBasicAccountingInformation,
+		uintptr(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)), nil)
+	return err == nil && info.activeProcesses > 0
+}
+
 // sweep kills what the command has left running.
 func (p *process) sweep() (left bool) {
+	left = p.hasLeftovers()
 	p.kill()
 	_ = windows.CloseHandle(p.job)
-	return false // it is not known
+	return left
 }
 
 // foreground does nothing, as consoles have no foreground.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -74,33 +75,65 @@ type guard struct {
 	plan     plan
 	acquired time.Time
 
-	told  bool      // the command got a signal
+	told  bool      // the command got a termination signal
 	asked time.Time // when TERM was sent; zero: not yet
 	why   error     // why the command had to end, or may not have been alone
 }
 
-// wait passes signals on until the command has ended. It writes nothing to stderr, as that could block while the lease
-// runs out.
+// leftoverPollInterval is how often the guard checks whether leftover processes have exited.
+const leftoverPollInterval = 20 * time.Millisecond
+
+// wait passes signals on until the command has ended and its leftover processes have had their grace period. It writes
+// nothing to stderr, as that could block while the lease runs out.
 func (g *guard) wait(signals <-chan os.Signal) ending {
+	end := g.waitForCommand(signals)
+	if (g.told || end.by != 0) && g.asked.IsZero() {
+		// Not earlier: a running command may relay signals to the groups it has created, which would get them twice.
+		g.child.signalOtherGroups(syscall.SIGTERM)
+	}
+	g.waitForLeftovers(signals)
+	if g.lease.Validity() == 0 { // the lease has ended first, so the command may not have been alone
+		g.blame()
+	}
+	return end
+}
+
+func (g *guard) waitForCommand(signals <-chan os.Signal) ending {
 	ticker := time.NewTicker(g.plan.tick())
 	defer ticker.Stop()
 	over := g.lease.Context().Done()
 	for {
 		select {
 		case end := <-g.child.exited:
-			if g.lease.Validity() == 0 { // the lease has ended first, so the command may not have been alone
-				g.blame()
-			}
 			return end
 		case sig := <-signals:
 			g.child.signal(sig)
-			g.told = true
+			g.told = g.told || slices.Contains(forwarded, sig)
 		case <-over:
 			over = nil
 			g.look()
 		case <-ticker.C:
 			g.look()
 			g.child.foreground()
+		}
+	}
+}
+
+// waitForLeftovers gives the processes that outlive the command killAfter to finish, or less if the lease ends sooner.
+func (g *guard) waitForLeftovers(signals <-chan os.Signal) {
+	ticker := time.NewTicker(min(g.plan.tick(), leftoverPollInterval))
+	defer ticker.Stop()
+	for start := time.Now(); time.Since(start) < g.plan.killAfter && g.child.hasLeftovers(); {
+		g.look()
+		select {
+		case sig := <-signals:
+			if slices.Contains(forwarded, sig) {
+				g.child.signal(sig)
+				g.child.signalOtherGroups(sig)
+			}
+		case <-g.lease.Context().Done():
+			return
+		case <-ticker.C:
 		}
 	}
 }
@@ -114,6 +147,7 @@ func (g *guard) look() {
 	switch g.plan.next(g.lease.Validity(), time.Since(g.acquired), asked) {
 	case ask:
 		g.child.signal(syscall.SIGTERM)
+		g.child.signalOtherGroups(syscall.SIGTERM)
 		g.asked = time.Now()
 		g.blame()
 	case kill:

@@ -11,7 +11,8 @@ in their URL.`
 const runUse = "run [flags] NAME... -- CMD [ARG...]"
 
 const runLong = `Run CMD while holding the lock NAME, and release the lock when CMD has ended. CMD
-is executed as it is given, without a shell.
+is executed as it is given, without a shell; a script without #! is run by /bin/sh.
+Durations are written as 500ms, 30s, 5m, 2h or 1d.
 
 A majority of the masters must answer. So use 3, of which 1 may fail, or 5, of
 which 2 may fail.
@@ -30,7 +31,8 @@ With --fair, those who wait get the lock in the order in which they came, if all
 them use --fair. With --permits, --shared and --writer this is always so.
 
 With --min-hold, the lock stays taken if CMD ends sooner. So a host whose clock is
-a little behind does not run a short job again.
+a little behind does not run a short job again. It does not apply if CMD cannot be
+started.
 
 The lock is extended while CMD runs. If redlock dies, the lock is free after --ttl.
 
@@ -48,14 +50,17 @@ CMD finds in its environment:
 REDLOCK_NODES and REDLOCK_PASSWORD are removed. If CMD runs redlock itself, it must
 use --node.
 
-Signals: redlock passes INT, TERM, HUP and QUIT on to CMD and the processes that CMD
-has started. If systemd has sent the signal to all of them, redlock does not repeat
-it. (To find this out, it starts a process called "cat".) CMD gets the terminal when
-it reads from it. Ctrl-Z does not stop CMD, as it would still block the others.
+Signals: redlock passes INT, TERM, HUP and QUIT on to the process group of CMD, and
+USR1 and USR2 to CMD alone. If systemd has sent the signal to all processes, redlock
+does not repeat it. (To find this out, it starts a process called "cat".) CMD gets
+the terminal when it reads from it. Ctrl-Z does not stop CMD, as it would still block
+the others.
 
-When CMD has ended, redlock kills the processes that CMD has left running, and then
-releases the lock. It cannot signal or kill processes that have started a session or
-process group of their own, or that run as another user, by sudo for example.
+Processes that CMD leaves running get --kill-after to finish under the lock. Then
+redlock kills them and releases the lock. On Linux that includes other process groups,
+such as a step under timeout; these get TERM first if CMD ended after a signal.
+redlock does not stop processes that were started with setsid or that run as another
+user, by sudo for example.
 
 If the lease cannot be extended in time, CMD gets TERM, and later KILL, so that it is
 gone before somebody else gets the lock. --kill-after is the time between the two. It

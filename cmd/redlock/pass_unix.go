@@ -42,14 +42,14 @@ func passOn(signals <-chan os.Signal) <-chan os.Signal {
 }
 
 // startWitness starts a process that does nothing, and reports when it has ended. It returns nil if this is not a
-// systemd service. The process has its own group, because signals to the group of redlock do not reach the command
-// either.
+// systemd service. The process has its own session, because signals to the group of redlock do not reach the command
+// either, and so that it is not taken for a descendant of the command.
 func startWitness() <-chan time.Time {
 	if os.Getenv("INVOCATION_ID") == "" {
 		return nil
 	}
 	cmd := exec.Command("cat") // it ends with its input, and so with redlock
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if _, err := cmd.StdinPipe(); err != nil || cmd.Start() != nil {
 		return nil
 	}

@@ -56,12 +56,12 @@ func newRunCommand() *cobra.Command {
 	}
 	o.register(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&o.TTL, "ttl", 10*time.Second, "how long the lock stays taken if redlock dies")
-	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL, "how long a restarted master does not vote, if the other masters cannot tell")
-	f.DurationVar(&o.wait, "wait", 0, "how long to wait for the lock; 0: do not wait (default: as long as it takes)")
-	f.DurationVar(&o.maxHold, "max-hold", 0, "end the command before it has held the lock for this long; TERM comes --kill-after earlier (default: no limit)")
-	f.DurationVar(&o.minHold, "min-hold", 0, "keep the lock taken for at least this long, even if the command ends sooner (default: no minimum)")
-	f.DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time between TERM and KILL if the command has to end; less if the lease ends sooner")
+	f.Var(newDurationFlag(&o.TTL, 10*time.Second), "ttl", "how long the lock stays taken if redlock dies")
+	f.Var(newDurationFlag(&o.MaxTTL, o.MaxTTL), "max-ttl", "how long a restarted master does not vote, if the other masters cannot tell")
+	f.Var(newDurationFlag(&o.wait, 0), "wait", "how long to wait for the lock; 0: do not wait (default: as long as it takes)")
+	f.Var(newDurationFlag(&o.maxHold, 0), "max-hold", "end the command before it has held the lock for this long; TERM comes --kill-after earlier (default: no limit)")
+	f.Var(newDurationFlag(&o.minHold, 0), "min-hold", "keep the lock taken for at least this long, even if the command ends sooner (default: no minimum)")
+	f.Var(newDurationFlag(&o.killAfter, 5*time.Second), "kill-after", "time between TERM and KILL if the command has to end, and for leftover processes to finish; less if the lease ends sooner")
 	f.IntVar(&o.permits, "permits", 0, "let up to `K` commands run at a time")
 	f.BoolVar(&o.shared, "shared", false, "share the lock with all others that use --shared")
 	f.BoolVar(&o.writer, "writer", false, "hold the lock alone, without any --shared")
@@ -99,22 +99,24 @@ func (o *runOptions) run(ctx context.Context) error {
 		tell(o.stderr, evenWarning(len(o.URLs)))
 	}
 
-	signals := catch()
+	signals := make(chan os.Signal, 16)
+	catch(signals, forwarded)
 	lease, err := o.acquire(ctx, client, signals)
 	if err != nil {
 		return err
 	}
 	acquired := time.Now()
+	catch(signals, userSignals) // not earlier, as they must not end the wait for the lock
 	c, err := startChild(path, o.argv, environ(lease))
 	if err != nil {
-		tell(o.stderr, lease.Release(context.Background()))
+		tell(o.stderr, o.releaseUnused(client, lease))
 		return commandError(o.argv, err)
 	}
 	g := guard{lease: lease, child: c, plan: newPlan(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
 	end := g.wait(passOn(signals))
 	left := c.sweep() // before the release: nothing of the command may run beside the next holder
 	if left && !g.told && g.why == nil && end.by == 0 {
-		tell(o.stderr, errors.New("killed the processes that the command had left running, as they would go on without the lock. If they should, start them with setsid"))
+		tell(o.stderr, errors.New("killed the processes that the command had left running, as they would go on without the lock. If they should, start them with setsid; if they need more time, raise --kill-after"))
 	}
 	err = lease.Release(context.Background())
 	if g.why != nil {
@@ -125,6 +127,18 @@ func (o *runOptions) run(ctx context.Context) error {
 		return &exitError{code: end.code, by: end.by}
 	}
 	return nil
+}
+
+// releaseUnused releases a lease whose command never started. It skips the minimum hold, so that another host can run
+// the job.
+func (o *runOptions) releaseUnused(client *redlock.Client, lease *redlock.Lease) error {
+	ctx := context.Background()
+	if o.minHold == 0 {
+		return lease.Release(ctx)
+	}
+	err := client.Group(o.names).ForceRelease(ctx, lease.Holder()) // a mutex is a group of one
+	_ = lease.Release(ctx)                                         // stops the renewals; the lock is already gone
+	return err
 }
 
 // withAnswers adds what the masters answered to the release, if the reason for the end does not have their answers.
@@ -161,7 +175,7 @@ func (o *runOptions) acquire(ctx context.Context, client *redlock.Client, signal
 	case sig := <-signals:
 		cancel()
 		if r := <-results; r.lease != nil { // acquired at the same moment
-			tell(o.stderr, r.lease.Release(context.Background()))
+			tell(o.stderr, o.releaseUnused(client, r.lease))
 		}
 		number, _ := sig.(syscall.Signal)
 		return nil, &exitError{code: exitSignal + int(number), by: number, err: fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)}

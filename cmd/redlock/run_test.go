@@ -144,7 +144,7 @@ func TestRun(t *testing.T) {
 	plain, _ := file(t, "plain")
 	script, _ := file(t, "script")
 	writeFile(t, plain, "text", 0o600)
-	writeFile(t, script, "no interpreter is named", 0o700)
+	writeFile(t, script, "\x7fELF\x00", 0o700)
 	for _, test := range []struct {
 		name   string
 		argv   []string
@@ -352,4 +352,21 @@ func connections(t *testing.T, s *redistest.Server) int {
 		t.Fatal(err)
 	}
 	return n
+}
+
+func TestRun_ScriptWithoutInterpreterLine(t *testing.T) {
+	t.Parallel()
+	path, _ := file(t, "job")
+	writeFile(t, path, `test "$REDLOCK_NAME,$1" = "job,a b" && exit 7`, 0o700)
+	start(t, redistest.URLs(redistest.Start(t, 1)), "run", "job", "--", path, "a b").expect(7, 0, "")
+}
+
+func TestRun_NoMinHoldIfNotStarted(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 3))
+	path, _ := file(t, "job")
+	writeFile(t, path, "#!/no/such/interpreter\n", 0o700)
+	start(t, nodes, "run", "--min-hold", "1m", "a", "--", path).expect(exitNotFound, 1, "")
+	start(t, nodes, "run", "--min-hold", "1m", "b", "c", "--", path).expect(exitNotFound, 1, "")
+	start(t, nodes, "run", "--wait", "0", "a", "b", "c", "--", "true").expect(0, 0, "")
 }

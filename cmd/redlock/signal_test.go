@@ -68,7 +68,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	path, stamps := file(t, "stamps")
 	script := program(stampName) + " " + stamps + " >/dev/null 2>&1 & until [ -s " + stamps + " ]; do sleep 0.01; done; exit 6"
-	r := start(t, redistest.URLs(servers), "run", "job", "--", "sh", "-c", script)
+	r := start(t, redistest.URLs(servers), "run", "--kill-after", "50ms", "job", "--", "sh", "-c", script)
 	r.expect(6, 1, "killed the processes that the command had left running")
 	expectStill(t, path)
 	awaitFree(t, servers, "job")
@@ -109,4 +109,14 @@ func TestClosedPipe(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	awaitFree(t, servers, "job")
+}
+
+// USR1 and USR2 reach only the command: they would terminate children that do not handle them.
+func TestRun_ForwardsUserSignals(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	for _, sig := range []string{"USR1", "USR2"} {
+		const script = `exec 2>&-; sleep 20 & trap 'kill -KILL $!; wait $!; exit $?' $0; kill -$0 $PPID; wait`
+		start(t, nodes, "run", sig, "--", "sh", "-c", script, sig).expect(exitSignal+int(syscall.SIGKILL), 0, "")
+	}
 }

@@ -9,6 +9,9 @@ import (
 
 // Group is a lock on several names: you get all of them or none. While you hold it, nobody else can hold a mutex or a
 // group with one of these names. Use it like a Mutex.
+//
+// By default a group can starve: it needs all its names to be free at once, which may never happen while other callers
+// keep them busy. To prevent that, set [WithFair] on the group and on every lock that shares a name with it.
 type Group struct{ target target }
 
 // Group returns a lock on all names. Their order does not matter, and callers whose groups overlap cannot deadlock. A

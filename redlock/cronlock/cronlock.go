@@ -17,6 +17,10 @@
 // Short jobs need redlock.WithMinHold. Otherwise a host whose clock is a little behind runs the job again. The minimum
 // should be longer than the difference between the clocks, and shorter than the time between two runs.
 //
+// Interval jobs (gocron.DurationJob, "@every" in cron) count from the start of each process. The hosts fire at
+// different times, so each finds the lock free and runs the job. Use a cron expression, which fires everywhere at once,
+// or set redlock.WithMinHold to just under the interval; runs are then at least that far apart across all hosts.
+//
 // Neither library tells a job that its lock was lost. If a job must know, let it call redlock.TryDo itself, and watch
 // the context.
 package cronlock

@@ -16,6 +16,7 @@ import (
 // themselves are tried on real databases, in the module integration.
 type database struct {
 	rows      []driver.Value // of one column
+	echo      bool           // reply with the token of the query instead of rows
 	commitErr error
 
 	mu  sync.Mutex
@@ -79,6 +80,9 @@ func (c conn) Rollback() error {
 
 func (c conn) QueryContext(_ context.Context, _ string, args []driver.NamedValue) (driver.Rows, error) {
 	c.note("raise %v to %v", args[0].Value, args[1].Value)
+	if c.echo {
+		return &answer{left: []driver.Value{args[1].Value}}, nil
+	}
 	return &answer{left: c.rows}, nil
 }
 

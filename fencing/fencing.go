@@ -56,6 +56,19 @@ type Guard interface {
 // errors.Is.
 var ErrStale = errors.New("fencing: stale token")
 
+// ErrInvalid indicates that a guard is misconfigured or cannot store a name, so retrying cannot help. Compare with
+// [errors.Is].
+var ErrInvalid = errors.New("fencing: invalid argument")
+
+// invalidError matches ErrInvalid without repeating its text.
+type invalidError string
+
+func (e invalidError) Error() string { return "fencing: " + string(e) }
+
+func (invalidError) Unwrap() error { return ErrInvalid }
+
+func invalidf(format string, args ...any) error { return invalidError(fmt.Sprintf(format, args...)) }
+
 // admit refuses a context that has ended, and numbers that are not tokens.
 func admit(ctx context.Context, name string, t Token) error {
 	if err := ctx.Err(); err != nil {

@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Dialect is the kind of database behind a SQLGuard.
 type Dialect int
 
 const (
-	// PostgreSQL is PostgreSQL 9.5 or newer.
+	// PostgreSQL is PostgreSQL 9.5 or newer. It cannot store names with NUL or invalid UTF-8; checking one fails
+	// with [ErrInvalid].
 	PostgreSQL Dialect = iota + 1
 	// SQLite is SQLite 3.35 or newer.
 	SQLite
@@ -126,6 +129,25 @@ func (g *SQLGuard) Check(ctx context.Context, name string, t Token) error {
 	return g.check(ctx, name, t, toTheEnd(ctx, g.db))
 }
 
+// CheckAll is like [SQLGuard.Check] for several names, in one transaction. It returns nil if t was accepted for every
+// name. Otherwise it returns the first error and records t for none, except that a failed commit may have taken effect.
+// Rows are locked in sorted order, so concurrent calls may list their names in any order.
+func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error {
+	if len(names) == 0 {
+		return nil
+	}
+	names = slices.Sorted(slices.Values(names))
+	// As in Check, the default isolation level applies. A stricter one would only add serialization failures.
+	return g.WithTxOptions(nil).Tx(ctx, names[0], t, func(tx *sql.Tx) error {
+		for _, name := range names[1:] {
+			if err := g.check(ctx, name, t, toTheEnd(ctx, tx)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // Tx checks t and calls fn in one transaction. It commits if fn returns nil.
 //
 // If Tx returns nil, all that fn wrote is there, and t was still the highest token of name. Everybody else who checks
@@ -204,6 +226,9 @@ func (g *SQLGuard) check(ctx context.Context, name string, t Token, ask ask) err
 	if err != nil {
 		return err
 	}
+	if g.dialect == PostgreSQL && (strings.ContainsRune(name, 0) || !utf8.ValidString(name)) {
+		return invalidf("%q: PostgreSQL cannot store a name with NUL or invalid UTF-8: encode it, such as in hex", name)
+	}
 	highest, err := ask(s.raise, name, int64(t))
 	if err == nil && s.read != "" {
 		highest, err = ask(s.read, name)
@@ -237,10 +262,10 @@ func toTheEnd(ctx context.Context, db interface {
 func (g *SQLGuard) statements() (statements, error) {
 	s, ok := dialects[g.dialect]
 	if !ok {
-		return s, fmt.Errorf("fencing: %d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
+		return s, invalidf("%d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
 	}
 	if !tableName.MatchString(g.table) {
-		return s, fmt.Errorf("fencing: %q cannot be the name of the table: use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
+		return s, invalidf("%q cannot be the name of the table: use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
 	}
 	for _, statement := range []*string{&s.create, &s.raise, &s.read} {
 		*statement = strings.ReplaceAll(*statement, defaultTable, g.table)

@@ -179,3 +179,16 @@ func TestSQLGuardAsksNothingForWhatIsNoToken(t *testing.T) {
 }
 
 func writeNothing(*sql.Tx) error { return nil }
+
+func TestCheckAll_LocksRowsInOrder(t *testing.T) {
+	d := &database{echo: true}
+	guard := fencing.NewSQLGuard(d.open(t), fencing.SQLite)
+	for _, names := range [][]string{nil, {"b", "a"}} {
+		if err := guard.CheckAll(t.Context(), names, 7); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := d.asked(), "connect, begin, raise a to 7, raise b to 7, commit"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -12,10 +12,11 @@ import (
 // writes of earlier holders. So what you read from the storage stays true until you write. You must write through the
 // same guard.
 //
-// The guard gets the token under the name of the lock, or under each name of a group. It has to answer before the lease
-// runs out. If it refuses the token or cannot be asked, the lock is released, and the error of Acquire matches
-// ErrNotFenced and the error of the guard. [Lead] tries again unless the token is stale. Closing the client cancels the
-// check and releases the lock; the error then matches [ErrClosed].
+// The guard gets the token under the name of the lock, or under each name of a group, for which a [fencing.SQLGuard]
+// uses one transaction. It has to answer before the lease runs out. If it refuses the token or cannot be asked, the
+// lock is released, and the error of Acquire matches ErrNotFenced and the error of the guard. [Lead] tries again unless
+// that is [fencing.ErrStale] or [fencing.ErrInvalid]. Closing the client cancels the check and releases the lock; the
+// error then matches [ErrClosed].
 //
 // Mutexes, groups and writers can have a guard. Semaphores and readers refuse it, as their holders work side by side.
 // Default, also for nil: no guard.
@@ -50,13 +51,25 @@ func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum
 			claim.Withdraw(0)
 		}
 	}()
-	for _, name := range t.names {
-		if err := t.config.fence.Check(within, name, fencing.Token(claim.Token())); err != nil {
-			return t.fail(nil, ErrNotFenced, &fenceError{err, t})
-		}
+	if err := t.checkFence(within, fencing.Token(claim.Token())); err != nil {
+		return t.fail(nil, ErrNotFenced, &fenceError{err, t})
 	}
 	if res.Left = res.Span - t.client.clock.Since(res.Start); res.Left <= 0 {
 		return t.fail(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
+	}
+	return nil
+}
+
+// checkFence checks token under every name of the lock.
+func (t *target) checkFence(ctx context.Context, token fencing.Token) error {
+	// An interface would also match guards that embed a SQLGuard, and bypass their own Check.
+	if g, ok := t.config.fence.(*fencing.SQLGuard); ok && len(t.names) > 1 {
+		return g.CheckAll(ctx, t.names, token)
+	}
+	for _, name := range t.names {
+		if err := t.config.fence.Check(ctx, name, token); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -19,9 +19,10 @@ import (
 // another host leads. If ctx ends while the host waits, the error matches that of ctx.
 //
 // Lead gives up only on a permanent error: [ErrInvalid] (also if l or fn is nil), [ErrClosed], [ErrWouldDeadlock],
-// [ErrNotFenced] with [fencing.ErrStale], or [ErrNoQuorum] if too many masters reject the client's credentials or ACL
-// permissions. After any other error it pauses for 0.1 s to 5 s and waits for the lock again. That includes the limits
-// of WithWait, WithMaxHold and WithRetry, and an outage of the WithFence storage, which it logs.
+// [ErrNotFenced] with [fencing.ErrStale] or [fencing.ErrInvalid], or [ErrNoQuorum] if too many masters reject the
+// client's credentials or ACL permissions. After any other error it pauses for 0.1 s to 5 s and waits for the lock
+// again. That includes the limits of WithWait, WithMaxHold and WithRetry, and an outage of the WithFence storage, which
+// it logs.
 func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
 	if err := missing("lead", l, fn == nil); err != nil {
 		return err
@@ -62,6 +63,7 @@ func shouldLeadAgain(ctx context.Context, ran bool, err error) bool {
 	case errors.Is(err, ErrWaitExpired): // even with ErrWouldDeadlock: a detached goroutine can outwait the holder
 		return true
 	default:
-		return !isAny(err, errPermanent, ErrInvalid, ErrClosed, ErrReleased, ErrWouldDeadlock, fencing.ErrStale)
+		return !isAny(err, errPermanent, ErrInvalid, ErrClosed, ErrReleased, ErrWouldDeadlock,
+			fencing.ErrStale, fencing.ErrInvalid)
 	}
 }

@@ -12,13 +12,13 @@ import (
 )
 
 // The token comes from Lease.Token in package redlock.
-func ExampleGuard_Set() {
+func ExampleGuard_SetUnder() {
 	ctx := context.Background()
 	var token fencing.Token
 
 	guard := redisguard.New(redis.NewClient(&redis.Options{Addr: "10.0.0.9:6379"}))
-	err := guard.Set(ctx, "report", "final", token)
+	err := guard.SetUnder(ctx, "stock", "stock:count", 41, token) // lease.Name(), key, value, lease.Token()
 	if errors.Is(err, fencing.ErrStale) {
-		slog.Warn("a later holder of the lock has written", "error", err)
+		slog.Warn("the lock has a later holder", "error", err)
 	}
 }

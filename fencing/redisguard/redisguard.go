@@ -1,16 +1,16 @@
 // Package redisguard keeps values in Redis, and refuses writes with old fencing tokens.
 //
-// Guard.Set checks the token and writes the value in one script, so no newer holder can come between the two. You can
-// use any Redis for this, not only the masters of your locks.
+// [Guard.SetUnder] checks the token under the name of the lock and writes the value in one script, so no newer holder
+// can come between the two. Any Redis will do, not only the masters of your locks.
 //
 // # Where the tokens are
 //
-// The token of the key report is in {report}:fencing:report, so a cluster keeps both in the same slot. If the key has a
-// hash tag, that one is used. A key such as a}b cannot stand between braces, so a number takes its place.
+// The token of the name report is in {report}:fencing:report, in the same cluster slot as the key report. If the name
+// has a hash tag, that one is used. A name such as a}b cannot stand between braces, so a number takes its place.
 //
-// Tokens never expire: without its token, an old holder could write a key again. So there is one small key for each key
-// that you have ever written with a token. You can delete it once no earlier holder can still be alive, not even a
-// paused one.
+// Tokens never expire: without its token, an old holder could write a key again. One small key therefore remains for
+// each name passed to Check or SetUnder and each key passed to Set. You can delete it once no earlier holder can still
+// be alive, not even a paused one.
 //
 // # What to avoid
 //
@@ -56,17 +56,34 @@ func New(c redis.Scripter) *Guard {
 	return &Guard{redis: c}
 }
 
-// Set sets key to value, as a plain SET without options, unless a higher token was accepted for key. value can be
-// anything that go-redis accepts: a string, a []byte, a number, an encoding.BinaryMarshaler.
+// Set is [Guard.SetUnder] with key as the name. Prefer SetUnder unless the lock is named like the key: Set does not see
+// the token that redlock.WithFence records under another name, and accepts a stale write until the next holder has
+// written the same key.
+func (g *Guard) Set(ctx context.Context, key string, value any, t fencing.Token) error {
+	return g.SetUnder(ctx, key, key, value, t)
+}
+
+// SetUnder sets key to value, like SET without options, unless a higher token was accepted for name, the name of the
+// lock. Always write a key under the same name. value can be anything that go-redis accepts: a string, a []byte, a
+// number, an encoding.BinaryMarshaler.
+//
+// With a *redis.ClusterClient or *redis.Ring, name and key must share a hash tag, as "stock" and "{stock}:count" do.
+// Otherwise nothing is written and the error matches [fencing.ErrInvalid].
 //
 // The error matches fencing.ErrStale if a higher token was seen. Then nothing was written. It matches ctx.Err() if ctx
 // had ended before. With any other error the value may have been written, as the answer may have been lost. Then the
 // same holder may write again.
-func (g *Guard) Set(ctx context.Context, key string, value any, t fencing.Token) error {
+func (g *Guard) SetUnder(ctx context.Context, name, key string, value any, t fencing.Token) error {
 	if tag, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(tag, "{") && strings.HasPrefix(rest, infix) {
 		return fmt.Errorf("redisguard: the key %q could be the token of another key: choose one that does not begin with a hash tag followed by %q", key, infix)
 	}
-	return g.run(ctx, key, t, []string{tokenKey(key), key}, int64(t), value)
+	switch g.redis.(type) {
+	case *redis.ClusterClient, *redis.Ring: // a ring would silently write the value to the token's shard
+		if tag := hashslot.Tag(name); tag != hashslot.Tag(key) {
+			return fmt.Errorf("%w: key %q needs the hash tag {%s} of lock %q", fencing.ErrInvalid, key, tag, name)
+		}
+	}
+	return g.run(ctx, name, t, []string{tokenKey(name), key}, int64(t), value)
 }
 
 // Check accepts t unless a higher token was accepted for name: see fencing.Guard. A name has the same token as the key

@@ -88,3 +88,16 @@ func TestSetSparesTheTokensOfOtherKeys(t *testing.T) {
 		t.Errorf("Set(%q): %v", s.keys[0], err)
 	}
 }
+
+func TestSetUnder_RequiresCommonHashTagOnShards(t *testing.T) {
+	ring, cluster := redis.NewRing(&redis.RingOptions{}), redis.NewClusterClient(&redis.ClusterOptions{})
+	for _, c := range []redis.UniversalClient{ring, cluster} {
+		_ = c.Close() // only the arguments matter
+		for key, invalid := range map[string]bool{"stock:count": true, "{stock}:count": false, "stock": false} {
+			err := redisguard.New(c).SetUnder(t.Context(), "stock", key, 7, 34)
+			if errors.Is(err, fencing.ErrInvalid) != invalid {
+				t.Errorf("%T, key %q: %v", c, key, err)
+			}
+		}
+	}
+}

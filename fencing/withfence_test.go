@@ -1,0 +1,64 @@
+package fencing_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+func noWork(context.Context) error { return nil }
+
+func TestWithFence_GroupUsesOneTransaction(t *testing.T) {
+	d := &database{echo: true}
+	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
+	group := fakelock.New(t).Client().Group([]string{"a", "b", "c"}, redlock.WithFence(guard))
+	if err := redlock.Do(t.Context(), group, noWork); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.asked(); strings.Count(got, "raise") != 3 || strings.Count(got, "commit") != 1 {
+		t.Errorf("got %s, want three checks and one commit", got)
+	}
+}
+
+type tenantGuard struct{ *fencing.SQLGuard }
+
+func (g tenantGuard) Check(ctx context.Context, name string, t fencing.Token) error {
+	return g.SQLGuard.Check(ctx, "tenant:"+name, t)
+}
+
+func TestWithFence_CallsOverriddenCheck(t *testing.T) {
+	d := &database{echo: true}
+	guard := tenantGuard{fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)}
+	group := fakelock.New(t).Client().Group([]string{"a", "b"}, redlock.WithFence(guard))
+	if err := redlock.Do(t.Context(), group, noWork); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.asked(); strings.Count(got, "raise tenant:") != 2 {
+		t.Errorf("got %s, want two prefixed names", got)
+	}
+}
+
+func TestLead_StopsOnInvalidFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := new(database).open(t)
+		postgres := fencing.NewSQLGuard(db, fencing.PostgreSQL)
+		client := fakelock.New(t).Client()
+		for name, guard := range map[string]fencing.Guard{
+			"a\x00b": postgres, "\xff": postgres, "table": postgres.WithTable("-"), "dialect": fencing.NewSQLGuard(db, 0),
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			err := redlock.Lead(ctx, client.Mutex(name, redlock.WithFence(guard)), noWork)
+			cancel()
+			if !errors.Is(err, fencing.ErrInvalid) || !errors.Is(err, redlock.ErrNotFenced) {
+				t.Errorf("Lead(%q) = %v, want ErrNotFenced and ErrInvalid", name, err)
+			}
+		}
+	})
+}

@@ -55,16 +55,21 @@ func (f *Fake) free(names ...string) {
 				rest.Kind, rest.Holder = node.Release, v.Holder
 				n.master.Run(rest)
 			}
-			for p, count := range f.blockers[l.name] {
-				for i := range count {
-					n.master.Run(theirs(node.Release, p, l.keys, i))
-				}
-				if p == node.Writer {
-					n.master.Run(theirs(node.Leave, p, l.keys, 0))
-				}
-			}
+			f.releaseBlockers(n.master, l)
 		}
 		delete(f.blockers, l.name)
+	}
+}
+
+// releaseBlockers removes the holders and tickets that Hold has placed on m. The caller holds mu.
+func (f *Fake) releaseBlockers(m *memnode.Master, l lock) {
+	for p, count := range f.blockers[l.name] {
+		for i := range count {
+			m.Run(theirs(node.Release, p, l.keys, i))
+		}
+		if p == node.Writer {
+			m.Run(theirs(node.Leave, p, l.keys, 0))
+		}
 	}
 }
 

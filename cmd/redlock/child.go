@@ -65,7 +65,7 @@ func catch(c chan<- os.Signal, signals []os.Signal) {
 
 // isText reports whether a file can be a shell script. Like a shell, it looks for NUL in the first line.
 func isText(path string) bool {
-	f, err := os.Open(path)
+	f, err := os.Open(path) //nolint:gosec // the user asked to run this file
 	if err != nil {
 		return false
 	}

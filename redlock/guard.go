@@ -24,10 +24,12 @@ func WithRestartGuard(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.guarded = &on })
 }
 
-// WithMaxTTL is for the case that a majority of the masters restarts at once. A master that has restarted does not vote
-// until its old locks have ended. The other masters tell it when that is. If too few of them know, it does not vote for
-// d. Default 1 min. A lock that lasts longer than d, by its TTL or WithMinHold, may then be granted twice. The log warns
-// of such locks, once.
+// WithMaxTTL bounds the quarantine of a restarted master; it does not limit any TTL. Default 1 min.
+//
+// A master that may have lost locks does not vote until those that last up to d have ended. The other masters know when
+// that is; if too few of them do, it waits for d. A lock that lasts longer, by its TTL or [WithMinHold], is copied from
+// the other masters instead, and blocks only its own name. It can be granted twice if no master that knows it replies
+// at that time. The log warns of such locks, once.
 func WithMaxTTL(d time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		c.refuseOutside("WithMaxTTL", d)

@@ -63,7 +63,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 			c.engine.Recall() // as the next acquire would do
 		}
 	}
-	if areNew(first) && guard == c.config.guard {
+	if guard == c.config.guard && (areNew(first) || slices.ContainsFunc(first, isOverdue)) {
 		c.engine.Meet(ctx, c.config.timeout())
 	}
 	began := time.Now()
@@ -72,6 +72,9 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	fresh := areNew(votes)
 	for i, v := range votes {
 		all[i] = healthOf(v, began, took[i])
+		if guard == c.config.guard && isOverdue(v) {
+			all[i].Silent = time.Second // an estimate: it votes once the long locks are copied
+		}
 		if fresh { // the first client lets all of them vote
 			all[i].Silent = 0
 		}
@@ -105,6 +108,15 @@ func (h *NodeHealth) vote() NodeVote {
 // areNew reports whether all masters are new, as in a first deployment.
 func areNew(votes []node.Vote) bool {
 	return !slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Server == nil || !v.Server.Record.IsNew() })
+}
+
+// isOverdue reports whether a master has waited out WithMaxTTL, but its quarantine is still unresolved.
+func isOverdue(v node.Vote) bool {
+	if v.Server == nil || !v.Server.Record.IsOpen() {
+		return false
+	}
+	since, length := v.Server.Record.Silence()
+	return v.Server.Time.Sub(since) >= length
 }
 
 // healthOf converts the answer of a master that was asked at began.

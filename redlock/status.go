@@ -173,15 +173,13 @@ func (t *target) forceRelease(ctx context.Context, id string) error {
 	if views == nil {
 		return renamed(err, "release")
 	}
-	for _, v := range views {
-		if v.View == nil {
-			continue
-		}
-		for _, hold := range v.View.Holds {
-			if node.IsMeant(id, node.PublicID(hold.Holder)) {
-				return t.takeFrom(ctx, hold)
+	if holds := holdsOf(id, views); len(holds) > 0 {
+		for _, hold := range holds {
+			if err := t.takeFrom(ctx, hold); err != nil {
+				return err
 			}
 		}
+		return nil
 	}
 	if err != nil { // a master that did not answer may know the holder
 		return renamed(err, "release")
@@ -189,11 +187,30 @@ func (t *target) forceRelease(ctx context.Context, id string) error {
 	return &Error{Op: "release", Name: t.name, causes: []error{ErrReleased}, reason: fmt.Sprintf("no master knows the holder %q", id)}
 }
 
+// holdsOf returns the distinct forms in which the masters know a holder. They differ if some have missed a downgrade or
+// the start of a minimum hold.
+func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
+	for _, v := range views {
+		if v.View == nil {
+			continue
+		}
+		for _, hold := range v.View.Holds {
+			same := func(h node.Hold) bool { return h.Holder == hold.Holder && h.Writes == hold.Writes }
+			if node.IsMeant(id, node.PublicID(hold.Holder)) && !slices.ContainsFunc(holds, same) {
+				holds = append(holds, hold)
+			}
+		}
+	}
+	return holds
+}
+
 func (t *target) takeFrom(ctx context.Context, hold node.Hold) error {
 	op := &node.Op{Kind: node.Release, Primitive: t.primitive, Keys: t.keys, Permits: t.permits, Slot: -1, Holder: hold.Holder}
 	if t.primitive == node.Writer && !hold.Writes {
 		op.Primitive = node.Reader
 	}
+	// The lock may be long for its holder, even if this client has no restart guard. Clusters have no index.
+	op.Guard, op.Long = t.client.config.guard, !t.client.slotted
 	op.Mark, op.MarkAlways = max(t.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
 	_, err := t.survey(ctx, op)
 	return err

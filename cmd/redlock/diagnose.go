@@ -68,7 +68,7 @@ var complaints = []struct {
 	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info."}, func(h redlock.NodeHealth) bool {
 		return h.ID == ""
 	}},
-	{finding{false, "does not vote yet", "It has restarted or lost its data, so it may have forgotten locks.", "Just wait: it will vote again."}, func(h redlock.NodeHealth) bool {
+	{finding{false, "does not vote yet", "It has restarted or lost its data, so it may have forgotten locks.", "Restart no other master until redlock doctor --wait 3m succeeds. If it takes over twice --max-ttl, see Restarts in docs/operations.md."}, func(h redlock.NodeHealth) bool {
 		return h.Silent > 0
 	}},
 	{finding{false, "has a clock that differs from this machine's by a second or more", "If the masters lose their data, new fencing tokens could be lower than old ones.", "Run an NTP client on both."}, func(h redlock.NodeHealth) bool {

@@ -13,8 +13,14 @@ import (
 // Guard keeps masters that may have forgotten locks from granting new ones: see "Restart guard" in docs/algorithm.md. A
 // nil Guard does nothing. It is safe for concurrent use.
 type Guard struct {
-	Record, Last string // keys of what a master knows about itself: see record.lua
+	Record, Last, Asked      string // keys of what a master knows about itself: see record.lua
+	Index, Released, Copying string // keys for long locks: see long/index.lua and long/copy.lua
 
+	// OnUnresolved, if set, is called when a new connection finds a master whose quarantine is unresolved. It must not
+	// block. Set it before the first operation.
+	OnUnresolved func()
+
+	maxTTL   time.Duration
 	old, new string // what Terms returns
 	voted    atomic.Bool
 }
@@ -22,8 +28,11 @@ type Guard struct {
 // NewGuard returns the guard of a client with this key prefix. maxTTL is how long a master is silent if the others
 // cannot tell it for how long. If it is 0, the guard is off.
 func NewGuard(prefix string, maxTTL time.Duration) *Guard {
-	g := &Guard{Record: RecordKey(prefix)}
-	g.Last = g.Record + ":last"
+	key := RecordKey(prefix)
+	g := &Guard{
+		Record: key, Last: key + ":last", Asked: key + ":asked",
+		Index: key + ":long", Released: key + ":released", Copying: key + ":copying", maxTTL: maxTTL,
+	}
 	if maxTTL > 0 {
 		ms := strconv.FormatInt(maxTTL.Milliseconds(), 10)
 		g.old, g.new = "old "+ms, "new "+ms
@@ -33,6 +42,16 @@ func NewGuard(prefix string, maxTTL time.Duration) *Guard {
 
 // IsOn reports whether the guard is on.
 func (g *Guard) IsOn() bool { return g != nil && g.old != "" }
+
+// IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
+func (g *Guard) IsLong(d time.Duration) bool { return g.IsOn() && d > g.maxTTL }
+
+// Connected handles the reply to the Check that starts a connection.
+func (g *Guard) Connected(m *Memory) {
+	if m != nil && m.Record.IsOpen() && g.OnUnresolved != nil {
+		g.OnUnresolved()
+	}
+}
 
 // Saw notes the answer to an acquire. A client that has had one knows that the masters are not new.
 func (g *Guard) Saw(v Vote) {

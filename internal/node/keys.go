@@ -32,6 +32,8 @@ type Keys struct {
 	Slots, Until    string // of a semaphore: who has which slot, and until when
 	Readers, Writer string // the readers with the end of each, and the writer
 
+	Copies string // long locks that the node may have lost: see copies.lua
+
 	tag string
 }
 
@@ -58,12 +60,13 @@ func (k Keys) For(p Primitive) Keys {
 	switch p {
 	case Semaphore:
 		k.derive(fence, derived{&k.Line, "semaphore:line"}, derived{&k.Seats, "semaphore:seats"},
-			derived{&k.Slots, "semaphore:slots"}, derived{&k.Until, "semaphore:until"})
+			derived{&k.Slots, "semaphore:slots"}, derived{&k.Until, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"})
 	case Reader, Writer:
 		k.derive(fence, derived{&k.Line, "rw:line"}, derived{&k.Seats, "rw:seats"},
-			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"})
+			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"}, derived{&k.Copies, "rw:copies"})
 	default:
-		k.derive(fence, derived{&k.Line, "mutex:line"}, derived{&k.Seats, "mutex:seats"}, derived{&k.Next, "mutex:next"})
+		k.derive(fence, derived{&k.Line, "mutex:line"}, derived{&k.Seats, "mutex:seats"}, derived{&k.Next, "mutex:next"},
+			derived{&k.Copies, "mutex:copies"})
 	}
 	return k
 }

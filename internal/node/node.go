@@ -46,36 +46,21 @@ const (
 	Inspect                 // tell who holds the lock and how many wait
 	Check                   // tell what the node remembers; not about one lock
 	Probe                   // tell what kind of server the node is; not about one lock
+	List                    // return a page of the index of long locks
+	Copy                    // store copies of the long locks of another node
 )
 
 // String returns the verb.
 func (k Kind) String() string {
-	switch k {
-	case Acquire:
-		return "acquire"
-	case Raise:
-		return "raise"
-	case Extend:
-		return "extend"
-	case Repair:
-		return "repair"
-	case Release:
-		return "release"
-	case Verify:
-		return "verify"
-	case Join:
-		return "join"
-	case Leave:
-		return "leave"
-	case Inspect:
-		return "inspect"
-	case Check:
-		return "check"
-	case Probe:
-		return "probe"
-	default:
+	if k == 0 || int(k) >= len(verbs) {
 		return "unknown operation"
 	}
+	return verbs[k]
+}
+
+var verbs = [...]string{
+	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
+	Join: "join", Leave: "leave", Inspect: "inspect", Check: "check", Probe: "probe", List: "list", Copy: "copy",
 }
 
 // Primitive is a kind of lock.
@@ -164,9 +149,11 @@ type Op struct {
 	// Guard lets only those nodes grant an Acquire that remember all their locks. If it is nil, every node may. Check
 	// and Probe need one.
 	Guard *Guard
-	Stays time.Duration // Acquire, Extend, Repair with a Guard: how long the lock can stay on the node, by its TTL or its minimum hold
-	Seen  Record        // Check: if this is the node's record, its silence ends after TTL; "": change nothing
+	Stays time.Duration // Acquire, Extend, Repair with a Guard: how long the lock can stay on the node, by its TTL or its minimum hold, unless that is long
+	Seen  Record        // Check: if this is the node's record, its silence ends after TTL; "": change nothing. Copy: the record it must have
 	Again bool          // Check: the silence begins again if another client noticed it whose clock is ahead
+	Long  bool          // the lock is or may be long, so the step maintains the node's index; needs a Guard
+	Page  *Page         // List: the previous page. Copy: what to store. Both start with an empty page
 
 	// Withdraw marks the Release of an attempt that was lost. For a mutex, it wakes only waiters that were refused
 	// because of this attempt.

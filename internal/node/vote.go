@@ -82,17 +82,33 @@ type Vote struct {
 	Ticket   int64 // the ticket's number here
 	Position int   // its place in line, from 1
 
-	Memory *Memory // granted Check
+	Memory *Memory // granted Check or List
 	View   *View   // granted Inspect
 	Server *Server // granted Probe
 }
 
 // Memory is what a node tells about its own memory.
 type Memory struct {
-	Record Record
-	Ago    time.Duration // how long it has been silent
-	Left   time.Duration // until all locks have ended that it has granted or may have forgotten
-	Behind time.Duration // how much its clock is behind the client's
+	Record  Record
+	Ago     time.Duration // how long it has been silent
+	Left    time.Duration // until all locks, except long ones, have ended that it has granted or may have forgotten
+	Longest time.Duration // the longest time for which it has granted one of them
+	Behind  time.Duration // how much its clock is behind the client's
+	Indexed int64         // the number of entries in its index of long locks
+	Page    *Page         // the reply to a List, which has only this and Record
+}
+
+// Page is a part of a node's index of long locks.
+type Page struct {
+	Entries []Entry
+	Next    int64 // cursor of the next page; 0 after the last
+}
+
+// Entry describes one name of a long lock.
+type Entry struct {
+	Key  string // Keys.Copies of the name
+	Hold string // who holds it, and how: see copies.lua
+	Left time.Duration
 }
 
 // View is what a node tells about a lock.

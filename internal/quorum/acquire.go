@@ -35,9 +35,10 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	if res.Won() {
 		res = c.settleToken(ctx, a.round, res, start)
 	}
-	for began := start; res.Won() && e.isSlow(began); {
+	var grants overlap
+	for r, began := a.round, start; res.Won() && !grants.confirmedBy(r, began); {
 		began = e.clock.Now()
-		res = c.Verify(ctx)
+		r, res = c.verify(ctx)
 	}
 	if res.Won() {
 		res = e.timed(res, req.TTL, start)

@@ -74,6 +74,7 @@ func (c *Claim) Extend(ttl time.Duration) *Extension {
 	c.longest = max(c.longest, ttl)
 	c.mu.Unlock()
 	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.op(node.Repair, ttl)}
+	x.latest = x
 	op := c.op(node.Extend, ttl)
 	for i, n := range e.nodes {
 		x.round.ask(n, i, op, x)
@@ -96,19 +97,43 @@ type Extension struct {
 	start  drift.Instant
 	round  *round
 	repair *node.Op
+
+	// A slow round is repeated: see overlap. Only the caller's goroutine uses these fields.
+	latest    *Extension // the last repetition, or the extension itself
+	grants    overlap
+	confirmed bool
 }
 
 // Began returns when the nodes were asked.
 func (x *Extension) Began() time.Time { return x.start.Wall }
 
-// Decided is closed when the extension is decided.
-func (x *Extension) Decided() <-chan struct{} { return x.round.decided }
+// Decided is closed when the current round is decided. Ready tells whether another one follows.
+func (x *Extension) Decided() <-chan struct{} { return x.latest.round.decided }
 
 // Ready reports whether Wait would return at once, if the nodes were asked that long ago. It does if the extension is
 // decided, or its time is up.
 func (x *Extension) Ready(after time.Duration) bool {
+	for x.latest.round.over() {
+		if !x.repeatIfSlow() {
+			return true
+		}
+	}
+	if x.latest != x {
+		after = x.claim.engine.clock.Since(x.latest.start)
+	}
 	limit := x.claim.req.Limit
-	return x.round.over() || after >= limit && (after >= connecting*limit || !x.round.isConnecting())
+	return after >= limit && (after >= connecting*limit || !x.latest.round.isConnecting())
+}
+
+// repeatIfSlow starts another round if the last one was won but needs confirmation, and reports whether it did.
+func (x *Extension) repeatIfSlow() bool {
+	if x.confirmed || !x.latest.round.won() {
+		return false
+	}
+	if x.confirmed = x.grants.confirmedBy(x.latest.round, x.latest.start); !x.confirmed {
+		x.latest = x.claim.Extend(x.ttl)
+	}
+	return !x.confirmed
 }
 
 // Wait returns when the extension is decided, when its time is up, or when ctx ends. The extension is won only if a
@@ -116,15 +141,18 @@ func (x *Extension) Ready(after time.Duration) bool {
 // does no harm.
 func (x *Extension) Wait(ctx context.Context) Result {
 	e := x.claim.engine
-	x.round.used = e.clock.Since(x.start) // the caller may have waited for other extensions first
-	res := x.round.wait(ctx, x.claim.req.Limit)
-	if res.Won() {
-		res = e.timed(res, x.ttl, x.start)
-		res.Late = res.Late || e.isSlow(x.start)
-		return res
+	for {
+		r := x.latest.round
+		r.used = e.clock.Since(x.latest.start) // the caller may have waited for other extensions first
+		res := r.wait(ctx, x.claim.req.Limit)
+		if !res.Won() {
+			r.drop()
+			return res
+		}
+		if !x.repeatIfSlow() {
+			return e.timed(res, x.ttl, x.start)
+		}
 	}
-	x.round.drop()
-	return res
 }
 
 // Reply counts the answer of one node, and repairs what it can by now.
@@ -160,19 +188,29 @@ func (c *Claim) Torn() bool {
 
 // Verify asks the nodes whether they still have the claim.
 func (c *Claim) Verify(ctx context.Context) Result {
+	_, res := c.verify(ctx)
+	return res
+}
+
+func (c *Claim) verify(ctx context.Context) (*round, Result) {
 	r := c.engine.put(c.op(node.Verify, 0), nil)
 	res := r.wait(ctx, c.req.Limit)
 	if !res.Won() {
 		r.drop()
 	}
-	return res
+	return r, res
 }
 
 // op returns a step of this claim.
 func (c *Claim) op(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,
-		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard, Stays: max(ttl, c.req.Least),
+		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard, Long: c.engine.guard.IsLong(c.longest),
+	}
+	for _, d := range [...]time.Duration{ttl, c.req.Least} {
+		if !op.Guard.IsLong(d) {
+			op.Stays = max(op.Stays, d)
+		}
 	}
 	if c.req.Idle > 0 {
 		op.Retain = c.longest + c.req.Idle

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
 
@@ -16,15 +15,16 @@ const (
 
 	// glance is the pause before the nodes are asked again what they remember. Each further pause is twice as long.
 	glance = 3 * time.Millisecond
+
+	// tries is how often a node is asked before a quarantine is resolved without it, or copying is abandoned.
+	tries = 3
 )
 
 // Guard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
 // Recall waits for answers. Call Guard before the first operation.
-func (e *Engine) Guard(g *node.Guard, limit time.Duration) { e.guard, e.limit = g, limit }
-
-// isSlow reports whether a round that began at start took too long for its votes to count together.
-func (e *Engine) isSlow(start drift.Instant) bool {
-	return e.guard.IsOn() && e.clock.Since(start) > span
+func (e *Engine) Guard(g *node.Guard, limit time.Duration) {
+	e.guard, e.limit = g, limit
+	g.OnUnresolved = func() { e.Recall() }
 }
 
 // Meet waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
@@ -67,12 +67,15 @@ func (e *Engine) Recall() <-chan struct{} {
 // silence begins again, but only after a second or so: the other client needs that time to tell all nodes.
 func (e *Engine) recallAll() {
 	told := make([]node.Op, len(e.nodes))
-	for pause := glance; ; {
+	for pause, incomplete := glance, 0; ; {
 		start := e.clock.Now()
 		votes, _ := e.survey(context.Background(), e.limit, func(i int) *node.Op {
 			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Seen: told[i].Seen, TTL: told[i].TTL, Again: pause == span}
 		})
-		took := e.clock.Since(start)
+		states := newRestartStates(votes, e.clock.Since(start))
+		if incomplete++; states.replies() == len(votes) {
+			incomplete = 0
+		}
 		open, known, missed := 0, 0, 0
 		for i, v := range votes {
 			if v.Memory == nil && told[i].Seen != "" {
@@ -84,7 +87,7 @@ func (e *Engine) recallAll() {
 				continue
 			}
 			open++
-			if left, is := silence(votes, i, took); is {
+			if left, is := states.quarantine(i, incomplete >= tries); is && e.copyLongLocks(states.nodes, i) {
 				told[i] = node.Op{Seen: v.Memory.Record, TTL: left}
 				known++
 			}
@@ -100,32 +103,5 @@ func (e *Engine) recallAll() {
 				return
 			}
 		}
-	}
-}
-
-// silence returns how long node i must stay silent. all are the answers of all nodes, which came within took. It
-// returns false if nobody can know yet.
-func silence(all []node.Vote, i int, took time.Duration) (left time.Duration, known bool) {
-	fresh, others := 0, 0
-	for j, v := range all {
-		switch m := v.Memory; {
-		case m == nil:
-		case m.Record.IsNew() && m.Ago >= took:
-			fresh++
-		case j != i && !m.Record.IsOpen():
-			others, left = others+1, max(left, m.Left)
-		}
-	}
-	mine := all[i].Memory
-	_, longest := mine.Record.Silence()
-	switch {
-	case fresh == len(all): // none had ever voted when they were asked
-		return 0, true
-	case mine.Behind > span: // once its clock is set, it forgets the locks that it granted before
-		return 0, mine.Ago > longest
-	case others > len(all)-Size(len(all)) && mine.Ago >= took+span: // every majority with node i had one of them in it
-		return left, true
-	default:
-		return 0, mine.Ago > longest
 	}
 }

@@ -22,7 +22,7 @@ func (c *Claim) Release(ctx context.Context, rest time.Duration) Result {
 func (c *Claim) Withdraw(rest time.Duration) { c.retract(rest) }
 
 // retract sends a release to every node where the claim has left something or still may. The others were never asked or
-// have refused, so they have nothing to give back.
+// have refused, so they have nothing to give back, except for the copy of a long lock.
 func (c *Claim) retract(rest time.Duration) *round {
 	r := c.engine.newRound()
 	c.mu.Lock()
@@ -39,9 +39,13 @@ func (c *Claim) retract(rest time.Duration) *round {
 			asked++
 		}
 	}
-	c.engine.add(asked)
 	now := time.Now()
 	plain := c.plainRelease(rest)
+	everywhere := plain.Long && asked > 0
+	if everywhere {
+		asked = len(c.traces)
+	}
+	c.engine.add(asked)
 	if !c.held && c.req.Ticket != nil { // the waiter goes on waiting, but the nodes that granted have removed its ticket
 		ticket := *c.req.Ticket
 		ticket.New = false
@@ -49,11 +53,14 @@ func (c *Claim) retract(rest time.Duration) *round {
 	}
 	withdrawals := make([]withdrawal, len(c.traces))
 	for i := range c.traces {
-		if _, skipped := r.calls[i].Vote(); skipped {
-			continue
+		w := &withdrawals[i]
+		*w = withdrawal{claim: c, node: i, free: now.Add(rest), until: now.Add(c.longest)}
+		if _, skipped := r.calls[i].Vote(); !skipped {
+			w.round = r
+			r.ask(c.engine.nodes[i], i, c.releaseOp(i, plain), w)
+		} else if everywhere {
+			w.again()
 		}
-		withdrawals[i] = withdrawal{claim: c, node: i, round: r, free: now.Add(rest), until: now.Add(c.longest)}
-		r.ask(c.engine.nodes[i], i, c.releaseOp(i, plain), &withdrawals[i])
 	}
 	return r
 }
@@ -62,6 +69,7 @@ func (c *Claim) retract(rest time.Duration) *round {
 func (c *Claim) plainRelease(rest time.Duration) *node.Op {
 	op := c.op(node.Release, 0)
 	op.Rest, op.Withdraw = rest, !c.held
+	op.Long = op.Long || rest > 0 && op.Guard.IsLong(c.req.Least)
 	return op
 }
 

@@ -1,6 +1,7 @@
 package memnode
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 type interpreter struct {
 	state *lua.LState
 	store *store // of the master whose script runs
+	keys  []any  // that the script has declared
 }
 
 // interpreters are shared by all masters, as making one takes as long as many scripts. (With the race detector, a
@@ -69,7 +71,7 @@ func (s *store) eval(op *node.Op) (reply any, err error) {
 		in = newInterpreter()
 	}
 	defer func() {
-		in.store = nil
+		in.store, in.keys = nil, nil
 		select {
 		case interpreters <- in:
 		default: // there are enough
@@ -77,6 +79,7 @@ func (s *store) eval(op *node.Op) (reply any, err error) {
 	}()
 	in.store = s
 	keys, args := script.Split(new(script.Writer).Command(op, false))
+	in.keys = keys
 	in.state.SetGlobal("KEYS", texts(keys))
 	in.state.SetGlobal("ARGV", texts(args))
 	if err := in.state.CallByParam(lua.P{Fn: in.state.NewFunctionFromProto(program), NRet: 1, Protect: true}); err != nil {
@@ -96,8 +99,25 @@ func (in *interpreter) call(state *lua.LState) int {
 	if command == nil {
 		state.RaiseError("unknown command %s", state.CheckString(1))
 	}
+	for _, key := range keysOf(state.CheckString(1), args) {
+		if !slices.Contains(in.keys, any(key)) {
+			state.RaiseError("undeclared key %s", key)
+		}
+	}
 	state.Push(toLua(command(in.store, args)))
 	return 1
+}
+
+// keysOf returns the arguments of a command that are keys.
+func keysOf(command string, args []string) []string {
+	switch command {
+	case "TIME", "INFO", "PUBLISH":
+		return nil
+	case "EXISTS", "DEL", "MGET":
+		return args
+	default:
+		return args[:1]
+	}
 }
 
 // texts returns a table of arguments. A script gets all of them as texts.

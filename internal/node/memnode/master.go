@@ -136,7 +136,8 @@ func (m *Master) run(op *node.Op) node.Vote {
 	case op.Kind == node.Check:
 		m.known = op.Guard.Record
 	case op.Guard.IsOn() && m.known != op.Guard.Record: // a real client asks when it connects
-		m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
+		v := m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
+		op.Guard.Connected(v.Memory)
 	}
 	m.store.now = m.clock.now()
 	reply, err := m.store.eval(op)

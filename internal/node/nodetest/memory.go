@@ -20,6 +20,7 @@ func Memory(t *testing.T, n node.Node, evict func(key string)) {
 		return Ask(n, &node.Op{Kind: node.Check, Guard: guard, Seen: seen, TTL: left, Floor: time.Now().UnixMicro()}).Memory
 	}
 	for p := node.Mutex; p <= node.Writer; p++ {
+		longLocks(t, n, p)
 		ask := func(kind node.Kind, g *node.Guard, stays time.Duration) node.Vote {
 			op := &node.Op{Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a", TTL: short, Permits: 1, Guard: g, Stays: stays, Retain: long}
 			op.Floor = time.Now().UnixMicro()

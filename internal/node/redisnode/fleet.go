@@ -37,6 +37,7 @@ func (f *Fleet) greet(ctx context.Context, conn *redis.Conn, n *Node) error {
 		if err := f.enter(id, n); err != nil {
 			return err
 		}
+		check.Guard.Connected(m)
 	} else if f.Blind != nil {
 		f.Blind(n)
 	}

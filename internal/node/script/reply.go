@@ -36,6 +36,8 @@ func Decode(op *node.Op, reply any) node.Vote {
 			v, ok = decodeServer(r)
 		case op.Kind == node.Check:
 			v, ok = decodeMemory(r)
+		case op.Kind == node.List:
+			v, ok = decodePage(r)
 		case len(r) > 0:
 			v, ok = decodeList(op, r)
 		}
@@ -51,8 +53,13 @@ func decodeGrant(op *node.Op, n int64) (node.Vote, bool) {
 	switch op.Kind {
 	case node.Acquire:
 		return node.Vote{Verdict: node.Granted, Number: n}, op.Primitive == node.Mutex && n > 0
-	case node.Join:
+	case node.Join, node.List:
 		return node.Vote{}, false
+	case node.Copy:
+		if n == 0 {
+			return node.Vote{Verdict: node.Refused, Reason: node.Ahead}, true
+		}
+		fallthrough
 	default:
 		return node.Vote{Verdict: node.Granted}, n == 1
 	}
@@ -124,7 +131,7 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 
 // decodeMemory reads the reply to a Check.
 func decodeMemory(reply []any) (node.Vote, bool) {
-	if len(reply) != 4 {
+	if len(reply) != 6 {
 		return node.Vote{}, false
 	}
 	record, isText := reply[0].(string)
@@ -132,8 +139,28 @@ func decodeMemory(reply []any) (node.Vote, bool) {
 	if !isText || !areNumbers {
 		return node.Vote{}, false
 	}
-	m := node.Memory{Record: node.Record(record), Ago: millis(n[0]), Left: millis(n[1]), Behind: millis(n[2])}
+	m := node.Memory{Record: node.Record(record), Ago: millis(n[0]), Left: millis(n[1]), Longest: millis(n[2]), Behind: millis(n[3]), Indexed: n[4]}
 	return node.Vote{Verdict: node.Granted, Memory: &m}, true
+}
+
+// decodePage reads the reply to a List.
+func decodePage(reply []any) (node.Vote, bool) {
+	if len(reply)%3 != 2 {
+		return node.Vote{}, false
+	}
+	record, isText := reply[0].(string)
+	next, isNumber := reply[1].(int64)
+	page := &node.Page{Next: next}
+	for entry := range slices.Chunk(reply[2:], 3) {
+		key, isKey := entry[0].(string)
+		hold, isHold := entry[1].(string)
+		left, isTime := entry[2].(int64)
+		if !isKey || !isHold || !isTime {
+			return node.Vote{}, false
+		}
+		page.Entries = append(page.Entries, node.Entry{Key: key, Hold: hold, Left: millis(left)})
+	}
+	return node.Vote{Verdict: node.Granted, Memory: &node.Memory{Record: node.Record(record), Page: page}}, isText && isNumber
 }
 
 // decodeView reads the reply to an Inspect.

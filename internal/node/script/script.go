@@ -34,25 +34,41 @@ func Of(op *node.Op) *Script {
 		return check
 	case node.Probe:
 		return probe
+	case node.List:
+		return listLong
+	case node.Copy:
+		return copyLong
 	default:
 	}
 	if int(op.Primitive) >= len(scripts) {
 		return nil
 	}
+	if op.Long {
+		return longScripts[op.Primitive][op.Kind]
+	}
 	return scripts[op.Primitive][op.Kind]
 }
 
-var check = newScript("clock record node/check", record, func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Terms(), string(op.Seen), op.TTL.Milliseconds(), op.Floor, flag(op.Again))
+// A Check is the first command on a connection, and must then have at most ten words: if the password is missing, Redis
+// answers a longer command with a protocol error instead of NOAUTH.
+var check = newScript("clock record last long/index node/check", func(op *node.Op, w *Writer) {
+	w.add(op.Guard.Record, op.Guard.Last, op.Guard.Asked, op.Guard.Index)
+}, func(op *node.Op, w *Writer) {
+	w.add(op.Guard.Terms(), op.Floor, flag(op.Again))
+	if op.Seen != "" {
+		w.add(string(op.Seen), op.TTL.Milliseconds())
+	}
 })
 
-var probe = newScript("record node/probe", record, func(op *node.Op, w *Writer) {
+var probe = newScript("record node/probe", func(op *node.Op, w *Writer) {
+	w.add(op.Guard.Record, op.Guard.Asked)
+}, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.Terms(), op.Floor)
 })
 
 var scripts = [...]map[node.Kind]*Script{
 	node.Mutex: {
-		node.Acquire: newScript("clock fence last mutex/acquire record room mutex/room mutex/acquire_waiting", all(memory, gone, fences, nexts, locks, rooms), func(op *node.Op, w *Writer) {
+		node.Acquire: newScript("clock fence last copies mutex/acquire record room mutex/room mutex/acquire_waiting", all(memory, gone, fences, nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
 			w.add(op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), mutexMode(op))
 			ticketOrNone(op, w)
 			termsIfAny(op, w)
@@ -69,11 +85,11 @@ var scripts = [...]map[node.Kind]*Script{
 			}
 		}),
 		node.Verify: newScript("mutex/verify", locks, func(op *node.Op, w *Writer) { w.add(op.Holder) }),
-		node.Join: newScript("clock room mutex/room mutex/join", all(nexts, locks, rooms), func(op *node.Op, w *Writer) {
+		node.Join: newScript("clock room copies mutex/room mutex/join", all(nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
 			t := op.Ticket
 			w.add(t.Waiter, mutexMode(op), state(t), t.Number, t.Channel)
 		}),
-		node.Inspect: newScript("mutex/inspect", all(locks, fences, rooms), func(*node.Op, *Writer) {}),
+		node.Inspect: newScript("clock copies mutex/inspect", all(locks, fences, rooms, copies), func(*node.Op, *Writer) {}),
 		node.Leave:   newScript("clock room mutex/room mutex/leave", all(nexts, locks, rooms), func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }),
 	},
 	node.Semaphore: single("single/semaphore"),
@@ -105,7 +121,7 @@ func single(front string) map[node.Kind]*Script {
 	}
 	of := map[node.Kind]*Script{}
 	for kind, step := range steps {
-		parts, keys := "clock fence room "+front, all(gone, fences, rooms, holds)
+		parts, keys := "clock fence room copies "+front, all(gone, fences, rooms, holds, copies)
 		switch kind {
 		case node.Acquire:
 			parts, keys = "record last "+parts, all(keys, memory)
@@ -197,6 +213,7 @@ var (
 	locks  = each(func(k *node.Keys) string { return k.Lock })
 	fences = each(func(k *node.Keys) string { return k.Fence })
 	nexts  = each(func(k *node.Keys) string { return k.Next })
+	copies = each(func(k *node.Keys) string { return k.Copies })
 	rooms  = all(each(func(k *node.Keys) string { return k.Line }), each(func(k *node.Keys) string { return k.Seats }))
 )
 
@@ -210,9 +227,6 @@ func holds(op *node.Op, w *Writer) {
 	w.add(k.Readers, k.Writer)
 }
 
-// record appends the key of the node's record about itself.
-func record(op *node.Op, w *Writer) { w.add(op.Guard.Record) }
-
 // last appends the key that says when the last lock on the node ends, if the client has the restart guard. Clusters
 // have no guard, as all keys of a script must be in one slot.
 func last(op *node.Op, w *Writer) {
@@ -221,10 +235,10 @@ func last(op *node.Op, w *Writer) {
 	}
 }
 
-// memory appends both keys, if the client has the restart guard.
+// memory appends the keys of record.lua, if the client has the restart guard.
 func memory(op *node.Op, w *Writer) {
 	if op.Guard.IsOn() {
-		w.add(op.Guard.Record, op.Guard.Last)
+		w.add(op.Guard.Record, op.Guard.Last, op.Guard.Asked)
 	}
 }
 
@@ -240,6 +254,16 @@ func markIfAny(op *node.Op, w *Writer) {
 
 // newScript joins the named files to one script.
 func newScript(names string, keys, args func(op *node.Op, w *Writer)) *Script {
+	return fromText(read(names), keys, args)
+}
+
+func fromText(text string, keys, args func(op *node.Op, w *Writer)) *Script {
+	sum := sha1.Sum([]byte(text)) //nolint:gosec // as above
+	return &Script{Text: text, Digest: hex.EncodeToString(sum[:]), keys: keys, args: args}
+}
+
+// read concatenates the named files.
+func read(names string) string {
 	var text strings.Builder
 	for name := range strings.FieldsSeq(names) {
 		part, err := files.ReadFile("lua/" + name + ".lua")
@@ -248,6 +272,5 @@ func newScript(names string, keys, args func(op *node.Op, w *Writer)) *Script {
 		}
 		text.Write(part)
 	}
-	sum := sha1.Sum([]byte(text.String())) //nolint:gosec // as above
-	return &Script{Text: text.String(), Digest: hex.EncodeToString(sum[:]), keys: keys, args: args}
+	return text.String()
 }

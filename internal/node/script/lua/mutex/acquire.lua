@@ -7,14 +7,14 @@
 -- counters, all           ARGV[3] floor of the number: the client's clock, µs
 -- reservations, all       ARGV[4] least TTL of the counters, ms; 0: they never expire
 -- locks, all lines, all   ARGV[5] mode: U, or F if it is fair and granted in order only
--- seats                   ARGV[6] waiter; '': no ticket
+-- seats, all copies       ARGV[6] waiter; '': no ticket
 --                         ARGV[7] state of its ticket: new if no node has seen it, drawn, or settled if the number counts
 --                         ARGV[8] number of its ticket; 0: draw one
 --                         ARGV[9] channel of its client
 --
 -- If the client has the restart guard, see record.lua:
--- in front the record     ARGV[10] terms
--- and RECORD:last         ARGV[11] how long the locks can stay, ms
+-- in front the record,    ARGV[10] terms
+-- its :last and :asked    ARGV[11] how long the locks can stay, ms
 --
 -- Replies  n                                          granted: the number drawn, above 0
 --          {0, holder, pttl, which, number, place}    refused: who has a lock, for how many ms (-1: for ever), and the index of
@@ -28,8 +28,8 @@
 -- masters that may have forgotten locks. Its functions are defined after this part, as each definition costs time at every
 -- run.
 
-local names = math.floor((#KEYS - 1) / 5)
-local gone = #KEYS - 5 * names -- 1, or 3 if the record is in front
+local gone = ARGV[10] and 4 or 1
+local names = (#KEYS - gone) / 6
 local locks = gone + 2 * names
 
 local holder, mode, waiter, state = ARGV[1], ARGV[5], ARGV[6], ARGV[7]
@@ -42,6 +42,12 @@ local now, micros = clock()
 
 -- take takes the locks of all names, or none. Then it returns the refusal.
 local function take()
+  for i = 1, names do
+    local copy = copiesIn(KEYS[locks + 3 * names + i], now, holder)[1]
+    if copy then
+      return {0, copy.holder, copy.left, i - 1}
+    end
+  end
   for i = 1, names do
     local lock = KEYS[locks + i]
     if not redis.call('SET', lock, holder, 'NX', 'PX', ARGV[2]) then
@@ -71,7 +77,7 @@ local function draw()
     keep(KEYS[gone + i], text, ARGV[4])
   end
   if gone > 1 then
-    note(KEYS[2], seen[2], now + ARGV[11])
+    note(KEYS[2], seen[2], now, ARGV[11])
   end
   return number
 end

@@ -2,7 +2,7 @@
 -- names that somebody waits for.
 
 if not remembers then
-  local abstention = silent(KEYS[1], seen[1], ARGV[10], micros, ARGV[3])
+  local abstention = silent({record = KEYS[1], last = KEYS[2], asked = KEYS[3]}, seen[1], ARGV[10], micros, ARGV[3])
   if abstention then
     return abstention
   end

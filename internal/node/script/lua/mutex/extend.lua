@@ -30,6 +30,6 @@ for i = 1, names do
   keep(KEYS[names + i], math.max(tonumber(seen[i]) or 0, tonumber(ARGV[3])), ARGV[4])
 end
 if ARGV[5] then
-  note(KEYS[#KEYS], seen[names + 1], clock() + ARGV[5])
+  note(KEYS[#KEYS], seen[names + 1], clock(), ARGV[5])
 end
 return 1

@@ -3,14 +3,14 @@
 --
 -- KEYS all reservations,  ARGV[1] waiter
 -- then all locks, all     ARGV[2] mode: U or F
--- lines, all seats        ARGV[3] state: drawn, or settled if the number counts
---                         ARGV[4] number; 0: draw one
+-- lines, all seats, all   ARGV[3] state: drawn, or settled if the number counts
+-- copies                  ARGV[4] number; 0: draw one
 --                         ARGV[5] channel of its client
 --
 -- Replies  {1, number, place, free}  the ticket's number and place in line, from 1, the highest of all names; free is 1 if
 --                                    an acquire would be granted now
 
-local names = #KEYS / 4
+local names = #KEYS / 5
 local waiter = ARGV[1]
 local now, micros = clock()
 overdue = 1500
@@ -23,7 +23,7 @@ for i = 1, names do
   if before and tonumber(before) < n and p > 1 and redis.call('EXISTS', lock) == 0 then -- it has let others pass
     wakeNext(line, seats, next, now)
   end
-  if redis.call('EXISTS', lock) == 1 or bars(line, redis.call('GET', next), waiter) or
+  if redis.call('EXISTS', lock) == 1 or bars(line, redis.call('GET', next), waiter) or copiesIn(KEYS[4 * names + i], now)[1] or
       ARGV[2] == 'F' and ahead(line, seats, now, waiter, ARGV[3] == 'settled') then
     free = 0
   end

@@ -29,6 +29,6 @@ for i = 2, names + 1 do
   keep(KEYS[counter], math.max(tonumber(seen[i]) or 0, tonumber(ARGV[3])), ARGV[4])
 end
 if ARGV[5] then
-  note(KEYS[#KEYS], seen[names + 2], clock() + ARGV[5])
+  note(KEYS[#KEYS], seen[names + 2], clock(), ARGV[5])
 end
 return 1

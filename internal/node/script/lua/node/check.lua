@@ -1,30 +1,34 @@
--- Tells what a master remembers. Can also end its silence.
+-- Reports a master's restart state, and optionally resolves its quarantine.
 --
--- KEYS[1] record   ARGV[1] terms of the client: 'KIND LENGTH', or ''
---                  ARGV[2] a record: if it is still this master's, its silence ends; '': nothing changes
---                  ARGV[3] in how many ms; 0: at once
---                  ARGV[4] the client's clock, µs
---                  ARGV[5] 1: if the client that noticed the silence has a clock that is ahead of this one, it begins
---                          again. Otherwise it would last until this client's clock has caught up
+-- KEYS[1] record         ARGV[1] terms of the client: 'KIND LENGTH', or ''
+-- KEYS[2] RECORD:last    ARGV[2] the client's clock, µs
+-- KEYS[3] RECORD:asked   ARGV[3] 1: restart an unresolved quarantine that a client whose clock is ahead has begun.
+-- KEYS[4] RECORD:long            Otherwise it would last until this client's clock has caught up
 --
--- Replies  {record, ago, left, behind}  the record, see record.lua; how long the master has been silent; how long until all
---                                       locks have ended that it has granted or may have forgotten; how much its clock is behind
---                                       the client's; all in ms
+-- To resolve:            ARGV[4] the record that the client has seen; nothing happens if it has changed
+--                        ARGV[5] in how many ms the quarantine ends; 0: at once
+--
+-- Replies  {record, ago, left, longest, behind, long}  see node.Memory; times are in ms
 
+local keys, terms, stamp = {record = KEYS[1], last = KEYS[2], asked = KEYS[3]}, ARGV[1], ARGV[2]
 local now, micros = clock()
-local behind = ARGV[4] - (redis.call('GET', KEYS[1] .. ':asked') or 0) < -1000000
-local record = meet(KEYS[1], ARGV[1], micros, ARGV[4], behind and ARGV[5] == '1')
-local id, start, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
-local ago = id and since(KEYS[1], start, micros, ARGV[4]) or 0
-if id and record == ARGV[2] then
-  length = ago + ARGV[3]
-  if ARGV[3] == '0' then
-    record = id
-    remember(KEYS[1], id)
-  else
-    record = string.format('%s told %s %.0f', id, start, length)
-    redis.call('SET', KEYS[1], record)
-  end
+if terms == '' then
+  return {judge(keys, terms), 0, 0, 0, 0, 0}
 end
-local last = redis.call('GET', KEYS[1] .. ':last') or 0
-return {record, ago, math.max(0, last - now, id and length - ago or 0), math.floor((ARGV[4] - micros) / 1000)}
+prune(KEYS[4], now) -- first, so that a master that is out of memory accepts the connection
+
+local behind = stamp - (redis.call('GET', keys.asked) or 0) < -1000000
+local record = meet(keys, terms, micros, stamp, behind and ARGV[3] == '1')
+local id, start, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
+local ago = id and since(keys, start, micros, stamp) or 0
+if id and record == ARGV[4] then
+  -- ago may come from the client's clock. From here on only the master's counts, so SINCE has to match it.
+  length = ago + ARGV[5]
+  record = ARGV[5] == '0' and id or string.format('%s told %.0f %.0f', id, micros - ago * 1000, length)
+  resolve(keys, record)
+end
+
+local ends, longest = horizon(redis.call('GET', keys.last) or '0', now)
+local left = math.min(ends - now, longest + 1000) -- ends is too late if the clock was set back
+left = math.max(0, left, id and length - ago or 0)
+return {record, ago, left, longest, math.floor((stamp - micros) / 1000), redis.call('ZCARD', KEYS[4])}

@@ -12,7 +12,7 @@
 -- ARGV[11] channel of its client
 --
 -- If the client has the restart guard, see record.lua:
--- KEYS[7] the record, KEYS[8] RECORD:last
+-- KEYS[8] the record, KEYS[9] RECORD:last, KEYS[10] RECORD:asked
 -- ARGV[12] terms
 -- ARGV[13] how long the hold can stay, ms
 --
@@ -25,12 +25,12 @@
 --                                                     the others have said for how long, 1 if it may be new, otherwise 0
 
 local waiter, state = ARGV[8], ARGV[9]
-local seen = redis.call('MGET', KEYS[1], KEYS[2], unpack(KEYS, 7))
+local seen = redis.call('MGET', KEYS[1], KEYS[2], unpack(KEYS, 8))
 if seen[1] then
   return {-1}
 end
-if KEYS[7] then
-  local abstention = silent(KEYS[7], seen[3], ARGV[12], micros, ARGV[6])
+if KEYS[8] then
+  local abstention = silent({record = KEYS[8], last = KEYS[9], asked = KEYS[10]}, seen[3], ARGV[12], micros, ARGV[6])
   if abstention then
     return abstention
   end
@@ -60,7 +60,7 @@ if math.abs(number - micros) > 1000000 then -- if the client's clock is off by m
 end
 number = math.max(number, (tonumber(seen[2]) or 0) + 1)
 keep(KEYS[2], number, ARGV[7])
-if KEYS[8] then
-  note(KEYS[8], seen[4], now + ARGV[13])
+if KEYS[9] then
+  note(KEYS[9], seen[4], now, ARGV[13])
 end
 return {1, number, slot()}

@@ -7,7 +7,10 @@
 
 local view = {tonumber(redis.call('GET', KEYS[2]) or 0), redis.call('ZCARD', KEYS[3])}
 
+local listed = {}
+
 local function add(other, left, writes)
+  listed[other] = true
   for _, value in ipairs({other, left, 0, writes}) do
     view[#view + 1] = value
   end
@@ -21,5 +24,10 @@ end
 local only = not isSemaphore and redis.call('GET', KEYS[6])
 if only then
   add(only, redis.call('PTTL', KEYS[6]), 1)
+end
+for _, copy in ipairs(copiesIn(KEYS[7], now)) do
+  if not listed[copy.holder] then
+    add(copy.holder, copy.left, copy.mode == 'W' and 1 or 0)
+  end
 end
 return view

@@ -26,7 +26,7 @@ local function granted() return mine end
 
 local function mode() return 'R' end
 
-local function blocked(waiter, settled) return writing() or before(waiter, settled, false) end
+local function blocked(waiter, settled) return writing() or copied(false) or before(waiter, settled, false) end
 
 local take = lengthen
 

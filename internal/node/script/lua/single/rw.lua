@@ -6,6 +6,7 @@
 -- KEYS[4] seats
 -- KEYS[5] readers         ZSET  holder -> end of its hold, by this node's clock in ms
 -- KEYS[6] writer          the holder
+-- KEYS[7] copies          see copies.lua
 
 local holder = ARGV[1]
 local readers, writer = KEYS[5], KEYS[6]
@@ -48,6 +49,15 @@ local function writing()
   local other = redis.call('GET', writer)
   if other and other ~= holder then
     return {0, other, redis.call('PTTL', writer), 0}
+  end
+end
+
+-- copied returns the refusal because of a copy, or nil. Those of readers count only if all is set.
+local function copied(all)
+  for _, copy in ipairs(copiesIn(KEYS[7], now, holder)) do
+    if all or copy.mode == 'W' then
+      return {0, copy.holder, copy.left, 0}
+    end
   end
 end
 

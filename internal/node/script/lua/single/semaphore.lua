@@ -7,6 +7,7 @@
 -- KEYS[4] seats           ARGV[4] 1: an acquire gets this slot or none; 0: this one or the next free one
 -- KEYS[5] slots           ZSET  holder -> slot
 -- KEYS[6] until           ZSET  holder -> end of its hold, by this node's clock in ms
+-- KEYS[7] copies          see copies.lua
 
 local holder, permits, wanted = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local slots, ends = KEYS[5], KEYS[6]
@@ -26,7 +27,33 @@ end
 
 local mine = tonumber(redis.call('ZSCORE', slots, holder))
 
-local function taken(from, to) return redis.call('ZCOUNT', slots, from, to) end
+local function vacant(slot) return redis.call('ZCOUNT', slots, slot, slot) == 0 end
+
+local copies
+
+-- copied returns the copies of other holders that occupy vacant slots, by slot. It reads them on first use.
+local function copied()
+  if not copies then
+    copies = {}
+    for _, copy in ipairs(copiesIn(KEYS[7], now, holder)) do
+      if vacant(copy.mode) then
+        copies[copy.mode] = copy
+      end
+    end
+  end
+  return copies
+end
+
+-- taken returns how many slots in a range have a holder or a copy.
+local function taken(from, to)
+  local count = redis.call('ZCOUNT', slots, from, to)
+  for slot in pairs(copied()) do
+    if from <= tonumber(slot) and tonumber(slot) <= to then
+      count = count + 1
+    end
+  end
+  return count
+end
 
 local function free(of) return of - taken(0, of - 1) end
 
@@ -108,7 +135,10 @@ end
 -- slot.
 local function blocked(waiter, settled)
   if ARGV[4] == '1' then
-    if taken(wanted, wanted) > 0 then
+    local copy = copied()[ARGV[3]]
+    if copy then
+      return {0, copy.holder, copy.left, 0}
+    elseif not vacant(wanted) then
       return inSlot(wanted)
     elseif mine then -- it is moved to this slot
       return nil
@@ -117,6 +147,10 @@ local function blocked(waiter, settled)
   local units = free(permits)
   if units <= 0 then
     local first = redis.call('ZRANGE', ends, 0, 0, 'WITHSCORES') -- the first to end
+    local copy = copiesIn(KEYS[7], now, holder)[1]
+    if copy and (not first[1] or copy.left < first[2] - now) then
+      return {0, copy.holder, copy.left, permits > 1 and 1 or 0}
+    end
     return {0, first[1], first[2] - now, redis.call('ZCARD', ends) > 1 and 1 or 0}
   end
   local before, left = ahead(waiter, settled, units)
@@ -155,7 +189,7 @@ end
 
 -- rival returns the refusal of a repair, or nil if there is room for it.
 local function rival()
-  if not mine and taken(wanted, wanted) == 0 or mine == wanted then
+  if not mine and vacant(wanted) or mine == wanted then
     return nil
   end
   return inSlot(wanted)

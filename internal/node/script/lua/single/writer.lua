@@ -14,7 +14,7 @@ local function granted() return mine end
 
 local function mode() return 'W' end
 
-local function blocked(waiter, settled) return writing() or reading() or before(waiter, settled, true) end
+local function blocked(waiter, settled) return writing() or reading() or copied(true) or before(waiter, settled, true) end
 
 local function take(ttl) redis.call('SET', writer, holder, 'NX', 'PX', ttl) end
 

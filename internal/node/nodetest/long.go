@@ -1,0 +1,51 @@
+package nodetest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// longLocks checks the index, copies and tombstones of one primitive. The node copies its own index after losing the lock.
+func longLocks(t *testing.T, n node.Node, p node.Primitive) {
+	t.Helper()
+	guard := node.NewGuard("long-"+p.String(), time.Second)
+	keys, _ := node.NewKeys("long", p.String()) // the name is valid
+	step := func(kind node.Kind, isLong bool) node.Vote {
+		op := &node.Op{Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a b", Guard: guard, Long: isLong, Token: 1}
+		if p == node.Semaphore {
+			op.Permits, op.Slot = 3, 2
+		}
+		if kind == node.Repair {
+			op.TTL = long
+		}
+		return Ask(n, op)
+	}
+	list := func() *node.Page {
+		return Ask(n, &node.Op{Kind: node.List, Guard: guard, Page: &node.Page{}}).Memory.Page
+	}
+	want := func(when string, holds, entries int) {
+		t.Helper()
+		if v, page := step(node.Inspect, false).View, list(); len(v.Holds) != holds || len(page.Entries) != entries {
+			t.Errorf("%v %s: holds %v and entries %v, want %d and %d", p, when, v.Holds, page.Entries, holds, entries)
+		}
+	}
+
+	record := Ask(n, &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}).Memory.Record
+	step(node.Repair, true)
+	want("after the grant", 1, 1)
+	page := list()
+	step(node.Release, false)
+	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record + "0", Page: page})
+	want("after a copy for another record", 0, 1)
+	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record, Page: page})
+	want("after the copy", 1, 2)
+	if v := step(node.Verify, true); v.Reason != node.Missing {
+		t.Errorf("%v: a copy counts for its holder: %+v", p, v)
+	}
+	step(node.Release, true)
+	want("after the release", 0, 0)
+	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record, Page: page})
+	want("after a late copy", 0, 0)
+}

@@ -1,0 +1,28 @@
+-- Runs a step other than release, and updates the index. See step.lua.
+
+local reply = step()
+local now = clock()
+local granted = type(reply) == 'number' or reply[1] == 1
+local final = mode ~= 'W' and mode ~= '-1' -- a reader stays a reader, and a final slot does not change
+if mode == '-1' then
+  if not granted then
+    return reply
+  end
+  mode = reply[3]
+end
+
+for _, key in ipairs(names) do
+  local ends = former ~= mode and redis.call('ZSCORE', index, grant(key, former))
+  if ends then
+    redis.call('ZREM', index, grant(key, former))
+    retain(index, grant(key, mode), now, math.max(0, ends - now))
+  end
+  if granted and ttl > 0 then
+    retain(index, grant(key, mode), now, ttl)
+  end
+  local left = final and dropCopies(key, now)
+  if left then
+    addCopy(index, key, mode .. ' ' .. holder, now, left)
+  end
+end
+return reply

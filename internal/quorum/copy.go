@@ -1,0 +1,67 @@
+package quorum
+
+import "github.com/redquorum/locks/internal/node"
+
+// copyLongLocks copies the long locks of every other node that has replied to node dst, whose quarantine is unresolved.
+// It returns false if it could not finish, or if another client is already copying.
+func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
+	store := func(page *node.Page) bool {
+		return e.call(dst, &node.Op{Kind: node.Copy, Guard: e.guard, Seen: states[dst].Record, Page: page}).Verdict == node.Granted
+	}
+	var sources []int
+	for i, m := range states {
+		if i != dst && m != nil && m.Indexed > 0 {
+			sources = append(sources, i)
+		}
+	}
+	if len(sources) > 0 && !store(&node.Page{}) {
+		return false
+	}
+	for _, src := range sources {
+		if !e.scanIndex(src, states[src].Record, store) {
+			return false
+		}
+	}
+	return true
+}
+
+// scanIndex calls visit for each non-empty page of node i's index until visit returns false. It reports whether it has
+// visited all of them. A node whose record changes may have lost entries, so that ends the scan.
+func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
+	for page := new(node.Page); ; {
+		m := e.call(i, &node.Op{Kind: node.List, Guard: e.guard, Page: page}).Memory
+		if m == nil || m.Record != record {
+			return false
+		}
+		page = m.Page
+		if len(page.Entries) > 0 && !visit(page) {
+			return false
+		}
+		if page.Next == 0 {
+			return true
+		}
+	}
+}
+
+// call sends an idempotent operation to node i and returns its vote. It retries an unknown vote.
+func (e *Engine) call(i int, op *node.Op) (v node.Vote) {
+	reply := make(voteChan, 1)
+	for try := 0; try < tries && v.Verdict == node.Unknown; try++ {
+		e.nodes[i].Put(&node.Call{Op: op, Node: i, To: reply})
+		select {
+		case v = <-reply:
+		case <-e.drained:
+			return v
+		}
+	}
+	return v
+}
+
+// voteChan is a node.Receiver for one call at a time. It must be buffered.
+type voteChan chan node.Vote
+
+// Reply delivers the vote.
+func (ch voteChan) Reply(c *node.Call) {
+	v, _ := c.Vote()
+	ch <- v
+}

@@ -1,0 +1,91 @@
+package quorum
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// minQuarantine lets every clock pass the tokens that a node has lost. A token can come from a client whose clock is a
+// second ahead of the node's, and the next one from a client that is a second behind.
+const minQuarantine = 2 * time.Second
+
+// restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
+type restartStates struct {
+	nodes []*node.Memory // nil if the node did not reply
+	took  time.Duration  // to collect the replies
+}
+
+func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
+	s := restartStates{nodes: make([]*node.Memory, len(votes)), took: took}
+	for i := range votes {
+		s.nodes[i] = votes[i].Memory
+	}
+	return s
+}
+
+// quarantine returns how much longer node i, whose quarantine is unresolved, must not vote. It returns false if that
+// cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
+func (s restartStates) quarantine(i int, retried bool) (left time.Duration, ok bool) {
+	if s.allNew() {
+		return 0, true
+	}
+	n, m := len(s.nodes), s.nodes[i]
+	if m.Ago < s.took+span { // the others may not have seen a round that was in flight
+		return 0, false
+	}
+	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
+	witnesses, left := s.witnesses()
+	enough := witnesses >= min(Size(n), n-1)
+	_, maxTTL := m.Record.Silence()
+	switch {
+	case enough && m.Behind <= span: // a clock that is behind expires locks early once it is corrected
+	case m.Ago <= maxTTL:
+		return 0, false
+	case s.replies() == n, retried && s.replies() >= Size(n):
+		left = s.outlasting(m.Ago)
+	default: // a missing node may be the only one that knows a long lock
+		return 0, false
+	}
+	return max(left, minQuarantine-m.Ago), true
+}
+
+// allNew reports whether no node had ever voted when the Check began.
+func (s restartStates) allNew() bool {
+	return !slices.ContainsFunc(s.nodes, func(m *node.Memory) bool { return m == nil || !m.Record.IsNew() || m.Ago < s.took })
+}
+
+func (s restartStates) replies() (n int) {
+	for _, m := range s.nodes {
+		if m != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// witnesses returns how many nodes know when their locks end, and the time until the last one does.
+func (s restartStates) witnesses() (n int, left time.Duration) {
+	for _, m := range s.nodes {
+		if m != nil && !m.Record.IsOpen() {
+			n, left = n+1, max(left, m.Left)
+		}
+	}
+	return n, left
+}
+
+// outlasting returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
+// clients whose WithMaxTTL exceeds the one that has been waited out.
+func (s restartStates) outlasting(age time.Duration) (left time.Duration) {
+	for _, m := range s.nodes {
+		switch {
+		case m == nil:
+		case m.Record.Remembers(), m.Record.IsOpen():
+			left = max(left, min(m.Left, m.Longest-age))
+		default: // it knows when the locks that it lost end, but not when they began
+			left = max(left, m.Left)
+		}
+	}
+	return left
+}

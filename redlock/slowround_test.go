@@ -1,0 +1,59 @@
+package redlock_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/redlock"
+)
+
+// slowClient returns a client that tolerates round trips of several seconds.
+func (w *world) slowClient() *peer {
+	return w.client(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
+}
+
+func delayedBy(d time.Duration) meddler { return func(*node.Op) fault { return fault{delay: d} } }
+
+func TestSlowRound_Succeeds(t *testing.T) {
+	eachKind(t, 3, func(t *testing.T, w *world, of func(*redlock.Client, ...redlock.Option) redlock.Locker) {
+		const trip = 1100 * ms
+		c := w.slowClient()
+		c.meddle(delayedBy(trip))
+		start := time.Now()
+		l, err := of(c.Client, redlock.WithAutoExtend(true)).TryAcquire(t.Context())
+		if d := time.Since(start); err != nil || d > 4*trip {
+			t.Fatalf("after %v: %v", d, err)
+		}
+		wantErr(t, l.Extend(t.Context(), time.Minute), nil)
+		time.Sleep(2 * time.Minute)
+		wantErr(t, context.Cause(l.Context()), nil)
+		c.meddle(nil)
+	})
+}
+
+// One master grants, restarts and leaves quarantine before the other has received the request.
+func TestSlowRound_LostGrantDoesNotCount(t *testing.T) {
+	for _, kind := range []node.Kind{node.Acquire, node.Extend} {
+		t.Run(kind.String(), func(t *testing.T) {
+			forgetting(t, 3, func(t *testing.T, w *world) {
+				c, other := w.slowClient(), w.client()
+				c.lines[0].meddle(only(kind, delayedBy(5*time.Second)))
+				c.lines[2].meddle(cut)
+				time.AfterFunc(ms, func() {
+					wipeAndRestart(w.nodes[1])
+					_, _ = other.Health(t.Context())
+				})
+				l, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
+				if kind == node.Extend {
+					wantErr(t, err, nil)
+					err = l.Extend(t.Context(), time.Hour)
+				}
+				if err == nil && !holds(t, w.nodes[1], "a", l.Holder()) {
+					t.Error("the round was won with a grant that no longer exists")
+				}
+			})
+		})
+	}
+}

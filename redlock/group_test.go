@@ -273,11 +273,11 @@ func TestAGroupThatWaitsHidesNobodyFromOtherWaiters(t *testing.T) {
 		defer cancel()
 		go func() { _, _ = group.Group([]string{"a", "z"}).Acquire(ctx) }()
 		time.Sleep(10 * ms)
-		free := time.Now()
+		free, heard := time.Now(), waiter.lines[0].heard.Load()
 		for _, n := range w.nodes {
 			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "z")}, Holder: attempt, Withdraw: true})
 		}
-		if d := (<-got).Sub(free); d > 50*ms {
+		if d := (<-got).Sub(free); d > 50*ms || waiter.lines[0].heard.Load() == heard { // it may have polled by chance
 			t.Errorf("the lock was free for %v, and nobody woke its waiter", d)
 		}
 	})

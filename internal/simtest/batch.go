@@ -54,7 +54,7 @@ func (b *batch) draw() {
 		b.fate = mishap(1 + b.pick(6, uint64(mishaps-1)))
 	}
 	if b.fate == slow {
-		b.there += b.spread(7, patience)
+		b.there += b.spread(7, p.timeout())
 	}
 }
 
@@ -81,15 +81,15 @@ func (b *batch) send() {
 		b.done()
 		return
 	}
-	b.limit = now + patience
+	b.limit = now + p.timeout()
 	if p.ends(now, b.client, b.node, Slow) > 0 {
-		b.there += b.spread(8, 2*patience)
+		b.there += b.spread(8, 2*p.timeout())
 	}
 	switch {
 	case p.ends(now, b.client, b.node, Cut, Kill) > 0, b.fate == lost:
 		b.answerAt(b.limit, errNoAnswer)
 	case b.fate == late:
-		time.AfterFunc(patience+b.spread(9, latest-patience), func() { b.execute(b.calls) })
+		time.AfterFunc(p.timeout()+b.spread(9, latest-p.timeout()), func() { b.execute(b.calls) })
 		b.answerAt(b.limit, errNoAnswer)
 	default:
 		time.AfterFunc(b.there, b.arrive)
@@ -137,7 +137,7 @@ func (b *batch) execute(calls []sent) []node.Vote {
 	votes := make([]node.Vote, len(calls))
 	for i := range calls {
 		votes[i] = nodetest.Ask(b.conn, calls[i].op)
-		b.net.log.voted(b.link, b.limit-patience, calls[i].op, votes[i])
+		b.net.log.voted(b.link, b.limit-b.net.plan.timeout(), calls[i].op, votes[i])
 	}
 	return votes
 }
@@ -183,7 +183,7 @@ func (b *batch) answer(i int, why error) {
 	if i < len(b.votes) {
 		vote = b.votes[i]
 	}
-	b.calls[i].call.Answer(vote)
+	b.net.answer(b.calls[i].call, vote)
 	i++
 	if i < len(b.calls) {
 		time.AfterFunc(time.Duration(1+b.pick(uint64(100+i), 1000)), func() { b.answer(i, why) })

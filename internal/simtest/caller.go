@@ -117,7 +117,23 @@ func (c *caller) hold(s *stay, v *Visit, lease *redlock.Lease, rw *redlock.RWMut
 			return false
 		}
 	}
+	if v.Force {
+		c.force(s)
+		c.say(s, "released %v by force: %v", s.lock, c.forceRelease(v, lease.Holder()))
+	}
 	return true
+}
+
+func (c *caller) forceRelease(v *Visit, holder string) error {
+	ctx := context.Background()
+	switch l := v.Lock; l.Kind {
+	case node.Mutex:
+		return c.client.Group(l.Names).ForceRelease(ctx, holder)
+	case node.Semaphore:
+		return c.client.Semaphore(l.Names[0], l.Permits).ForceRelease(ctx, holder)
+	default:
+		return c.client.RWMutex(l.Names[0]).ForceRelease(ctx, holder)
+	}
 }
 
 // handle returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade

@@ -13,11 +13,14 @@ import (
 // checkAlone checks that nobody else has a valid lease that this one excludes (I1), and that no semaphore has more
 // holders than permits (I2). The caller holds mu.
 func (h *History) checkAlone(s *stay) {
-	if !s.holds() {
+	if !s.holds() || s.unprotected {
 		return
 	}
 	holders, permits := 1, s.lock.Permits
 	for _, o := range h.stays {
+		if o.unprotected {
+			continue
+		}
 		if o.rests && h.now() < o.granted+o.least*98/100 && o.lock.excludes(s.lock) {
 			h.wrong("minimum hold: %v gets %v %v after %v, who wanted it taken for %v", s, s.lock, h.now()-o.granted, o, o.least)
 		}
@@ -39,7 +42,7 @@ func (h *History) checkAlone(s *stay) {
 func (h *History) checkToken(s *stay) {
 	for _, o := range h.stays {
 		switch {
-		case o == s || o.granted == 0 || !o.lock.sharesName(s.lock):
+		case o == s || o.granted == 0 || !o.lock.sharesName(s.lock) || h.tokenMayFall(o):
 		case o.token == s.token:
 			h.wrong("I3: %v and %v have the token %d of %v", s, o, s.token, s.lock)
 		case o.token > s.token && (o.granted < s.called || o.lock.excludes(s.lock)):
@@ -51,7 +54,7 @@ func (h *History) checkToken(s *stay) {
 // checkStands checks that a majority of the masters has the lease. This must be so when it is granted, and until its
 // deadline, as nobody else may get the lock before (I4). The caller holds mu.
 func (h *History) checkStands(s *stay) {
-	if has := h.standing(s); has < h.plan.quorum() {
+	if has := h.standing(s); has < h.plan.quorumOf(s.client) {
 		h.wrong("I4: %v has %v, and %d of %d masters know", s, s.lock, has, h.plan.Nodes)
 	}
 }
@@ -95,6 +98,7 @@ func (h *History) slotted(at int, op *node.Op, v node.Vote) {
 // earlier. The caller holds mu.
 func (h *History) checkLoss(s *stay, cause error) {
 	switch {
+	case s.forced:
 	case strings.Contains(cause.Error(), "its time ran out"), strings.Contains(cause.Error(), "the maximum hold"):
 		h.checkStands(s)
 	case errors.Is(cause, redlock.ErrLeaseLost) && !slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.at >= s.called }):
@@ -118,9 +122,9 @@ func (h *History) checkClass(s *stay, err error) {
 	switch {
 	case !held && !outage && !closed || held && outage:
 		h.wrong("I7: %v is told neither of contention nor of an outage, or of both: %v", s, err)
-	case outage && h.plan.Loss == 0 && h.now()-s.called > 2*patience && h.plan.fine(s.client, s.called-backOff, h.now()):
+	case outage && h.plan.Loss == 0 && h.now()-s.called > 2*h.plan.timeout() && h.plan.fine(s.client, s.called-backOff, h.now()):
 		h.wrong("I7: %v is told of an outage, and there was none: %v", s, err)
-	case held && h.now()-s.called > 2*time.Second && h.plan.isolated(s.client, s.called-patience, h.now()):
+	case held && h.now()-s.called > 2*time.Second && h.plan.isolated(s.client, s.called-h.plan.timeout(), h.now()):
 		h.wrong("I7: %v is told of contention in an outage: %v", s, err)
 	}
 }

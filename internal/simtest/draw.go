@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -15,18 +16,20 @@ var Kinds = []string{"mutex", "group", "semaphore", "rw", "mixed"}
 // dice draws a plan at random.
 type dice struct {
 	*rand.Rand
-	kind   string
-	visits int
-	long   bool // some TTLs are long
-	order  bool // mutexes are fair
-	k      int  // permits
+	kind    string
+	timeout time.Duration // of nodes
+	ttls    []time.Duration
+	visits  int
+	long    bool // some TTLs are long
+	order   bool // mutexes are fair
+	k       int  // permits
 }
 
 // Draw makes a plan from a seed. kind is one of Kinds.
 func Draw(kind string, seed uint64) *Plan {
-	d := &dice{Rand: rand.New(rand.NewPCG(seed, 1)), kind: kind}
+	d := &dice{Rand: rand.New(rand.NewPCG(seed, 1)), kind: kind, timeout: patience}
 	d.long, d.order, d.k = d.odds(4), d.odds(2), 1+d.IntN(4)
-	p := &Plan{Kind: kind, Seed: seed, Nodes: 1 + 2*d.IntN(3), Reach: d.upTo(10 * ms)}
+	p := &Plan{Kind: kind, Seed: seed, Nodes: []int{1, 2, 3, 3, 3, 4, 4, 5, 5, 6}[d.IntN(10)], Reach: d.upTo(10 * ms)}
 	for range p.Nodes {
 		p.Rates = append(p.Rates, d.rate())
 	}
@@ -38,6 +41,14 @@ func Draw(kind string, seed uint64) *Plan {
 		d.simultaneousTries(p)
 		return p
 	}
+	if d.odds(50) {
+		d.distant(p)
+		return p
+	}
+	if d.odds(3) {
+		p.Timeout = 45*ms + d.upTo(75*ms).Truncate(ms)
+	}
+	d.timeout = p.timeout()
 	for range 2 + d.IntN(4) {
 		p.Clients = append(p.Clients, d.client())
 	}
@@ -47,7 +58,7 @@ func Draw(kind string, seed uint64) *Plan {
 	if d.odds(2) {
 		p.Faults = d.faults(p)
 	}
-	d.clocks(p)
+	d.environment(p)
 	return p
 }
 
@@ -66,52 +77,6 @@ func (d *dice) crowd(p *Plan) {
 		p.Clients = append(p.Clients, c)
 	}
 }
-
-// clocks sets the clocks of clients or masters hours apart, or lets masters forget something. They may forget
-// everything, or fencing counters that nobody uses. Then tokens grow only because of the clocks, so it must not do
-// both.
-func (d *dice) clocks(p *Plan) {
-	switch d.IntN(8) {
-	case 0:
-		for i := range p.Clients {
-			p.Clients[i].Ahead = d.hours()
-		}
-	case 1:
-		for range p.Nodes {
-			p.Ahead = append(p.Ahead, d.hours())
-		}
-	case 2:
-		p.Faults = append(p.Faults, Fault{At: d.upTo(3 * time.Second), For: p.longest(-1) + 100*ms, Kind: Wipe, Node: d.IntN(p.Nodes)})
-	case 3:
-		if p.Guard = p.Nodes > 1; p.Guard {
-			d.wipes(p)
-		}
-	case 4:
-		p.Idle = 300 * ms
-	}
-}
-
-// wipes lets masters lose all their data, one after the other. The next one follows seconds later, or when the last one
-// certainly votes again.
-func (d *dice) wipes(p *Plan) {
-	at, pause := d.upTo(3*time.Second), d.upTo(3*time.Second)
-	if d.odds(3) {
-		pause += p.quarantine()
-	}
-	for range 1 + d.IntN(3) {
-		f := Fault{At: at, For: d.upTo(500 * ms), Kind: Wipe, Node: d.IntN(p.Nodes)}
-		switch d.IntN(4) {
-		case 0:
-			f.Behind = time.Hour
-		case 1:
-			f.Flush, f.For = true, 1
-		}
-		p.Faults = append(p.Faults, f)
-		at += f.For + pause
-	}
-}
-
-func (d *dice) hours() time.Duration { return time.Duration(d.IntN(5)-2) * time.Hour }
 
 func (d *dice) odds(n int) bool { return d.IntN(n) == 0 }
 
@@ -132,7 +97,7 @@ func (d *dice) client() Client {
 	if d.odds(20) {
 		c.Closes = d.upTo(4 * time.Second)
 		if d.odds(2) {
-			c.Hurry = d.upTo(2 * patience)
+			c.Hurry = d.upTo(2 * d.timeout)
 		}
 	}
 	return c
@@ -144,7 +109,7 @@ func (d *dice) visit() Visit {
 		longest := 3 * time.Second
 		switch d.IntN(10) {
 		case 0: // a master may take longer than that
-			longest = patience
+			longest = d.timeout
 		case 1:
 			longest = 15 * time.Second
 		}
@@ -153,12 +118,12 @@ func (d *dice) visit() Visit {
 	if v.Wait > 0 && d.odds(15) {
 		v.Tries = 1 + d.IntN(5)
 	}
-	v.Do = d.odds(4)
+	v.Do, v.Force = d.odds(4), d.odds(25)
 	if d.odds(10) {
 		v.Forget = true
 	}
 	if v.Lock.Kind == node.Mutex && d.odds(10) {
-		v.Least = 10*ms + d.upTo(v.TTL/2)
+		v.Least = 10*ms + d.upTo(v.TTL<<d.IntN(3)/2)
 	}
 	if d.odds(15) {
 		v.Most = v.Least + 10*ms + d.upTo(v.TTL)
@@ -173,13 +138,22 @@ func (d *dice) visit() Visit {
 func (d *dice) ttl() time.Duration {
 	d.visits++
 	if d.visits < 150 && d.odds(25) {
-		return 2*patience + time.Duration(d.visits)*ms
+		return d.unique(2*d.timeout + time.Duration(d.visits)*ms)
 	}
 	ttl := time.Duration(1+d.IntN(8)) * 250 * ms
 	if d.long && d.odds(3) {
 		ttl *= 10
 	}
-	return ttl + time.Duration(d.visits)*ms
+	return d.unique(ttl + time.Duration(d.visits)*ms)
+}
+
+// unique returns the first TTL from ttl on that it has not returned before.
+func (d *dice) unique(ttl time.Duration) time.Duration {
+	for slices.Contains(d.ttls, ttl) {
+		ttl += ms
+	}
+	d.ttls = append(d.ttls, ttl)
+	return ttl
 }
 
 func (d *dice) lock() Lock {

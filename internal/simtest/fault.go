@@ -12,6 +12,7 @@ type Fault struct {
 	Node    int  // for Stop to Slow
 	Client  int  // for Cut to Kill; -1: all clients
 	Flush   bool // Wipe: the master loses its data, but goes on
+	Partial bool // Wipe: it loses its locks but keeps its record, as with an old snapshot
 	// Behind is for a host that has lost all its data: how far its clock is behind, until it is set soon after.
 	Behind time.Duration
 }
@@ -59,35 +60,20 @@ func (p *Plan) reaches(client int, at time.Duration) bool {
 		return false
 	}
 	good := 0
-	for i := range p.Nodes {
-		if p.ends(at, client, i, Stop, Wipe, Freeze, Cut, Slow) == 0 && !p.quarantined(at, i) {
+	for i := range p.nodesOf(client) {
+		excused := slices.ContainsFunc(p.excused, func(f Fault) bool { return f.hits(at, client, i) })
+		if p.ends(at, client, i, Stop, Wipe, Freeze, Cut, Slow) == 0 && !excused {
 			good++
 		}
 	}
-	return good >= p.quorum()
-}
-
-// quarantined reports whether a master may be silent because it was started again, or was away when the others began.
-func (p *Plan) quarantined(at time.Duration, node int) bool {
-	return p.Guard && slices.ContainsFunc(p.Faults, func(f Fault) bool {
-		end := f.At + f.For
-		return f.Kind <= Slow && f.Node == node && end <= at && at < end+p.quarantine()
-	})
-}
-
-// quarantine returns how long this may last, until clients have noticed that it is over.
-func (p *Plan) quarantine() time.Duration {
-	if !p.Guard {
-		return 0
-	}
-	return p.longest(-1) + 2*time.Second
+	return good >= p.quorumOf(client)
 }
 
 // since reports whether the client reaches a majority at this time, and since when this has not changed.
 func (p *Plan) since(client int, at time.Duration) (since time.Duration, reaches bool) {
 	reaches = p.reaches(client, at)
-	for _, f := range p.Faults {
-		for _, change := range []time.Duration{f.At, f.At + f.For, f.At + f.For + p.quarantine()} {
+	for _, f := range slices.Concat(p.Faults, p.excused) {
+		for _, change := range []time.Duration{f.At, f.At + f.For} {
 			if change <= at && change > since && p.reaches(client, change-1) != reaches {
 				since = change
 			}
@@ -106,7 +92,7 @@ func (p *Plan) fine(client int, from, to time.Duration) bool {
 // majority.
 func (p *Plan) isolated(client int, from, to time.Duration) bool {
 	silent := 0
-	for i := range p.Nodes {
+	for i := range p.nodesOf(client) {
 		for _, f := range p.Faults {
 			if f.Kind <= Cut && f.hits(from, client, i) && f.hits(to, client, i) {
 				silent++
@@ -114,7 +100,7 @@ func (p *Plan) isolated(client int, from, to time.Duration) bool {
 			}
 		}
 	}
-	return silent > p.Nodes-p.quorum()
+	return silent > p.nodesOf(client)-p.quorumOf(client)
 }
 
 // longest returns the longest TTL that the client asks for. With -1, it is that of all clients.
@@ -129,9 +115,9 @@ func (p *Plan) longest(client int) (ttl time.Duration) {
 	return ttl
 }
 
-// longest returns the longest TTL that the visit asks for.
+// longest returns the longest TTL or minimum hold that the visit asks for.
 func (v *Visit) longest() time.Duration {
-	ttl := v.TTL
+	ttl := max(v.TTL, v.Least)
 	for _, a := range v.Acts {
 		ttl = max(ttl, a.TTL)
 	}

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -21,18 +22,23 @@ func (w *world) finish() {
 			end = max(end, f.At+f.For)
 		}
 	}
+	time.Sleep(end - w.now())
+	if w.plan.Guard {
+		w.checkBystander()
+	}
 	time.Sleep(end - w.now() + settling)
 	w.checkGone()
 	for _, c := range w.clients {
 		_ = c.Close()
 	}
-	time.Sleep(w.plan.longest(-1) + 2*node.BeatTTL)
+	time.Sleep(max(w.plan.longest(-1), w.plan.largestMaxTTL()) + 2*node.BeatTTL)
 	w.checkEmpty()
 }
 
 // checkGone checks that no master has anything of a lost attempt or of a lease that is over. Some cases do not count,
 // as the lock simply expires. If a call comes later than its TTL, the mark of its withdrawal is gone. And if the master
-// could not be reached after the TTL, nobody has withdrawn a late call.
+// could not be reached after the TTL, nobody has withdrawn a late call. All of them break the assumption "Releases
+// arrive".
 func (h *History) checkGone() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -50,6 +56,9 @@ func (h *History) checkGone() {
 		mine := s.lease != nil && s.lease.Holder() == e.op.Holder
 		if mine && (s.ended == 0 || s.ended > h.now()-slack) || tooLate[e.op.Holder] || h.plan.ends(e.at-e.way+e.op.TTL, e.client, e.node, Stop, Wipe, Freeze, Cut, Pause, Kill) > 0 {
 			continue
+		}
+		if slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.node == e.node && e.at-e.way <= w.at && w.at <= e.at }) {
+			continue // the master lost the tombstone while the call was in flight
 		}
 		if c := h.plan.Clients[e.client]; c.Closes > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || c.Hurry > 0) {
 			continue // what it could not withdraw in time expires

@@ -30,6 +30,10 @@ type History struct {
 	store    store
 	calm     atomic.Bool // there are no more mishaps
 	known    atomic.Bool // a master has voted
+
+	hasVoted      []bool             // by master
+	copies        map[placement]bool // every copy that was sent to a master
+	missedRelease sync.Map           // set of the holders of which a release has failed on some master
 }
 
 // stay is a visit, from its call on.
@@ -52,6 +56,10 @@ type stay struct {
 	free    time.Duration // when the lock became free for others
 	wrote   bool          // it was a writer before it was downgraded
 	rests   bool          // nobody may have the lock until the minimum hold is over
+
+	forced      bool // it was released by force: the assumption "No forced release"
+	unprotected bool // a master that has lost it may grant it again: see resolved
+	erased      bool // the same, and without any quarantine
 }
 
 func (s *stay) waits() bool { return s.gave == 0 && s.granted == 0 }
@@ -108,11 +116,16 @@ func (h *History) wrong(format string, args ...any) {
 func (h *History) voted(l *link, sent time.Duration, op *node.Op, v node.Vote) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if len(op.Keys) > 0 && op.Keys[0].Lock == "lock:"+bystanderName {
+		return
+	}
+	h.trackRestarts(l, op, v)
 	h.events = append(h.events, event{at: h.now(), client: l.client, caller: -1, node: l.node, op: op, vote: v, way: h.now() - sent})
 	if op.Kind == node.Acquire {
 		h.byHolder[op.Holder] = h.byTTL[op.TTL]
 		if v.Verdict != node.Unknown {
 			h.known.Store(true)
+			h.hasVoted[l.node] = true
 		}
 	}
 	if op.Primitive == node.Semaphore && v.Verdict == node.Granted {
@@ -121,6 +134,28 @@ func (h *History) voted(l *link, sent time.Duration, op *node.Op, v node.Vote) {
 	if op.Ticket != nil {
 		h.lined(l.node, op, v)
 	}
+}
+
+// trackRestarts follows quarantines and copies. The caller holds mu.
+func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
+	switch {
+	case v.Reason == node.Silent:
+		h.abstained(l, v)
+	case op.Kind == node.Check && op.Seen != "" && v.Memory != nil:
+		h.resolved(l, op.Seen, v.Memory)
+	case op.Kind == node.Copy:
+		h.copied(l.node, op.Page)
+	case op.Kind == node.Acquire && h.isStaleCopy(l.node, v):
+		h.excuse(l.node)
+	}
+}
+
+// force records that the lease is about to be released by force.
+func (h *History) force(s *stay) {
+	h.end(s)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.forced = true
 }
 
 // wiped records that a master has lost all its data.
@@ -197,7 +232,7 @@ func (h *History) release(s *stay, err error) {
 	switch {
 	case err == nil:
 		if s.least > 0 {
-			s.free, s.rests = max(s.free, s.granted+s.least+slack), true
+			s.free, s.rests = max(s.free, s.granted+s.least+slack), !s.forced
 		}
 	case errors.Is(err, redlock.ErrNoQuorum):
 		s.free += s.longest

@@ -23,7 +23,7 @@ func (h *History) lined(at int, op *node.Op, v node.Vote) {
 			know++
 		}
 	}
-	if s.settled == 0 && know >= h.plan.quorum() {
+	if s.settled == 0 && know >= h.plan.quorumOf(s.client) {
 		s.settled = h.now()
 	}
 }
@@ -42,7 +42,7 @@ func (h *History) checkOrder(s *stay) {
 			if o.lock.Permits <= s.lock.Permits { // otherwise it may have a slot that s cannot have
 				taken++
 			}
-		case o.waits() && o.settled != 0 && o.settled < s.called && h.plan.fine(o.client, o.called-patience, h.now()):
+		case o.waits() && o.settled != 0 && o.settled < s.called && h.plan.fine(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++
 			if o.lock.excludes(s.lock) {
 				h.wrong("I8: %v has %v, and %v waits for %v since before", s, s.lock, o, o.lock)
@@ -148,11 +148,11 @@ func (h *History) bound() time.Duration {
 	lossy, faulty := h.plan.Loss > 0, slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.At < h.now() })
 	troubled := lossy || faulty
 	switch {
-	case h.plan.Guard && troubled: // a check that fails is repeated only by the next attempt, and there may be several
-		return time.Minute
+	case h.plan.Clients[0].Far > 500*ms: // see distant: the acquire, the raise, and their confirmations
+		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
 	case h.plan.Loss > 0.05: // attempts fail in a row, as in an outage
 		return backOff + node.BeatTTL
-	case lossy != faulty && h.plan.Nodes > 1: // only a minority has a ticket that nobody removes
+	case lossy != faulty && h.plan.Nodes > 2: // only a minority has a ticket that nobody removes
 		return 2300 * time.Millisecond
 	case troubled:
 		return node.BeatTTL + latest

@@ -16,13 +16,13 @@ import (
 // setting is how long after its start the clock of a host is set.
 const setting = 300 * time.Millisecond
 
-// patience is how long a client waits for the answer of one master.
+// patience is the default node timeout.
 const patience = 50 * time.Millisecond
 
 var (
 	errStopped  = errors.New("connection refused")
 	errReset    = errors.New("connection reset")
-	errNoAnswer = fmt.Errorf("no answer within %v", patience)
+	errNoAnswer = errors.New("no answer within the node timeout")
 	errClosed   = errors.New("the client is closed")
 )
 
@@ -42,6 +42,9 @@ func newNetwork(p *Plan, log *History) *network {
 		if len(p.Ahead) > 0 {
 			m.ClockStep(p.Ahead[i])
 		}
+		if p.Deployed {
+			deploy(m)
+		}
 		n.masters = append(n.masters, m)
 	}
 	for _, f := range p.Faults {
@@ -53,6 +56,21 @@ func newNetwork(p *Plan, log *History) *network {
 	return n
 }
 
+// deploy lets a new master vote, as the first client does.
+func deploy(m *memnode.Master) {
+	check := node.Op{Kind: node.Check, Guard: node.NewGuard("lock", time.Second)}
+	check.Seen = m.Run(&check).Memory.Record
+	m.Run(&check)
+}
+
+// answer passes a vote to the client.
+func (n *network) answer(c *node.Call, v node.Vote) {
+	if c.Op.Kind == node.Release && v.Verdict == node.Unknown {
+		n.log.missedRelease.Store(c.Op.Holder, true)
+	}
+	c.Answer(v)
+}
+
 func (n *network) now() time.Duration { return time.Since(n.start) }
 
 // kill ends a master. Its subscribers notice this.
@@ -60,17 +78,26 @@ func (n *network) kill(f Fault) {
 	if !f.Flush {
 		n.masters[f.Node].Stop()
 	}
-	if f.Kind == Wipe {
-		n.masters[f.Node].Wipe()
-		n.log.wiped(f.Node)
+	if f.Kind != Wipe {
+		return
 	}
+	if m := n.masters[f.Node]; f.Partial {
+		for _, key := range m.Keys() {
+			if key != node.RecordKey("lock") {
+				m.Evict(key)
+			}
+		}
+	} else {
+		m.Wipe()
+	}
+	n.log.wiped(f.Node)
 }
 
 func (n *network) revive(f Fault) {
 	if until := n.plan.ends(n.now(), -1, f.Node, Stop, Wipe); until == 0 {
 		n.masters[f.Node].Start()
 	}
-	if f.Behind > 0 && n.log.known.Load() { // if all masters are new, they vote at once, so their clocks must be right: see docs/guarantees.md
+	if f.Behind > 0 && n.log.known.Load() { // new masters vote at once, so this would break the assumption "No clock jumps"
 		n.masters[f.Node].ClockStep(-f.Behind)
 		time.AfterFunc(setting, func() {
 			n.masters[f.Node].ClockStep(f.Behind)
@@ -127,7 +154,7 @@ func (l *link) Put(c *node.Call) {
 	}
 	l.mu.Unlock()
 	if why != nil {
-		c.Answer(node.NotSent(why))
+		l.net.answer(c, node.NotSent(why))
 	}
 }
 
@@ -204,15 +231,15 @@ func (l *link) done() {
 		l.next()
 	}
 	l.mu.Unlock()
-	turnAway(lost, why)
+	l.turnAway(lost, why)
 }
 
 // turnAway answers calls that were not sent, one after the other. Otherwise several things would start at the same
 // moment.
-func turnAway(calls []waiting, why error) {
+func (l *link) turnAway(calls []waiting, why error) {
 	if len(calls) > 0 {
-		calls[0].Answer(node.NotSent(why))
-		time.AfterFunc(time.Duration(len(calls)), func() { turnAway(calls[1:], why) })
+		l.net.answer(calls[0].Call, node.NotSent(why))
+		time.AfterFunc(time.Duration(len(calls)), func() { l.turnAway(calls[1:], why) })
 	}
 }
 
@@ -224,6 +251,6 @@ func (l *link) Serve(ctx context.Context) error {
 	lost := l.queue
 	l.queue = nil
 	l.mu.Unlock()
-	turnAway(lost, errClosed)
+	l.turnAway(lost, errClosed)
 	return l.conn.Serve(ctx)
 }

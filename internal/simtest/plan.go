@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -22,7 +23,24 @@ type Plan struct {
 	Idle    time.Duration // how long fencing counters stay after their last lease; 0: the default
 	Reach   time.Duration // the longest time that a message takes without a mishap
 	Guard   bool          // masters that may have forgotten locks do not vote; otherwise a Wipe must last longer than any lease
+
+	Timeout  time.Duration // of nodes; 0: patience
+	Deployed bool          // the masters have been in use, so they are not new
+
+	excused []Fault // when masters were seen not to vote for a documented reason; guarded by History.mu
 }
+
+func (p *Plan) timeout() time.Duration { return cmp.Or(p.Timeout, patience) }
+
+// nodesOf returns how many masters the client uses.
+func (p *Plan) nodesOf(client int) int {
+	if p.Clients[client].Fewer {
+		return p.Nodes - 1
+	}
+	return p.Nodes
+}
+
+func (p *Plan) quorumOf(client int) int { return p.nodesOf(client)/2 + 1 }
 
 // Client is one client, with its own clock.
 type Client struct {
@@ -32,6 +50,8 @@ type Client struct {
 	Deaf    bool          // it gets no messages from the masters
 	Closes  time.Duration // when it is closed, whatever its callers do; 0: at the end
 	Hurry   time.Duration // how long closing may take; 0: the default
+	MaxTTL  time.Duration // 0: the longest TTL of the plan
+	Fewer   bool          // it does not use the last master, which is being added or removed
 	Callers []Caller
 }
 
@@ -51,6 +71,7 @@ type Visit struct {
 	Tries  int           // how many attempts it may make; 0: no limit
 	Do     bool          // with Do, which also releases the lock
 	Forget bool          // it is never released
+	Force  bool          // it is released by force first
 }
 
 // Lock is what a visit acquires.

@@ -97,6 +97,9 @@ func (p *printer) answer(v node.Vote) string {
 		words = fmt.Sprintf("held by %s for %v", p.name(v.Holder), v.TTL)
 	case v.Verdict == node.Refused:
 		words = [...]string{node.Missing: "has nothing", node.Gone: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
+	case v.Memory != nil && v.Memory.Page == nil:
+		_, state, _ := strings.Cut(string(v.Memory.Record), " ")
+		words = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Memory.Left)
 	case v.Err != nil:
 		words = v.Err.Error()
 	}
@@ -143,5 +146,8 @@ func (f Fault) String() string {
 		who = fmt.Sprintf("c%d-n%d", f.Client+1, f.Node+1)
 	}
 	what := [...]string{"is killed", "is killed and wiped", "is frozen", "is cut off", "is slow", "is paused", "is killed"}[f.Kind]
+	if f.Partial {
+		what += " except for its record"
+	}
 	return fmt.Sprintf("%s %s for %v", who, what, f.For)
 }

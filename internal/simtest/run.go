@@ -25,6 +25,10 @@ func Run(t *testing.T, p *Plan) (h *History) {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
+		p := p.clone()
+		if p.Guard { // see checkBystander
+			p.Clients = append(p.Clients, Client{Rate: 1, MaxTTL: p.maxTTL(0)})
+		}
 		h = newHistory(p)
 		w := &world{History: h}
 		var callers sync.WaitGroup
@@ -47,6 +51,7 @@ func Run(t *testing.T, p *Plan) (h *History) {
 func newHistory(p *Plan) *History {
 	h := &History{
 		plan: p, start: time.Now(), byTTL: map[time.Duration]*stay{}, waiters: map[string]*stay{}, byHolder: map[string]*stay{}, slots: map[string][]int{},
+		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{},
 		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}
 	h.net = newNetwork(p, h)
@@ -62,18 +67,18 @@ type world struct {
 // connect creates client i.
 func (w *world) connect(t *testing.T, i int) *redlock.Client {
 	t.Helper()
-	links := make([]node.Node, w.plan.Nodes)
-	for j, m := range w.net.masters {
-		links[j] = &link{net: w.net, client: i, node: j, conn: m.Connect(patience)}
+	links := make([]node.Node, w.plan.nodesOf(i))
+	for j, m := range w.net.masters[:len(links)] {
+		links[j] = &link{net: w.net, client: i, node: j, conn: m.Connect(w.plan.timeout())}
 	}
 	own := &clock{seed: mix(w.plan.Seed, uint64(i)), start: w.start, rate: w.plan.Clients[i].Rate, ahead: w.plan.Clients[i].Ahead}
 	opts := []redlock.ClientOption{
-		redlock.WithNodeTimeout(patience), redlock.WithRestartGuard(w.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
+		redlock.WithNodeTimeout(w.plan.timeout()), redlock.WithRestartGuard(w.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
 	}
 	if w.plan.Guard {
 		longest := max(time.Second, w.plan.longest(-1))
-		opts = append(opts, redlock.WithTTL(longest), redlock.WithMaxTTL(longest))
+		opts = append(opts, redlock.WithTTL(longest), redlock.WithMaxTTL(w.plan.maxTTL(i)))
 	}
 	if w.plan.Idle > 0 {
 		opts = append(opts, redlock.WithFenceIdleTTL(w.plan.Idle))

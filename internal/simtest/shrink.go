@@ -66,7 +66,7 @@ func cuts(p *Plan) (cuts []cut) {
 	for i := range slices.Backward(p.Faults) {
 		cuts = append(cuts, func(p *Plan) bool { p.Faults = slices.Delete(p.Faults, i, i+1); return true })
 	}
-	cuts = append(cuts, func(p *Plan) bool { return reset(&p.Loss) })
+	cuts = append(cuts, func(p *Plan) bool { return reset(&p.Loss) }, func(p *Plan) bool { return reset(&p.Ahead) })
 	for i, c := range p.Clients {
 		for j, visits := range c.Callers {
 			cuts = append(cuts, func(p *Plan) bool { return j < len(p.Clients[i].Callers) && reset(&p.Clients[i].Callers[j]) })
@@ -75,7 +75,8 @@ func cuts(p *Plan) (cuts []cut) {
 			}
 		}
 		cuts = append(cuts, func(p *Plan) bool { return reset(&p.Clients[i].Deaf) }, func(p *Plan) bool { return reset(&p.Clients[i].Closes) },
-			func(p *Plan) bool { return reset(&p.Clients[i].Ahead) }, func(p *Plan) bool { return reset(&p.Clients[i].Hurry) })
+			func(p *Plan) bool { return reset(&p.Clients[i].Ahead) }, func(p *Plan) bool { return reset(&p.Clients[i].Hurry) },
+			func(p *Plan) bool { return reset(&p.Clients[i].Fewer) })
 	}
 	return cuts
 }
@@ -112,7 +113,8 @@ func visitCuts(client, caller, visit, acts int) (cuts []cut) {
 	}
 	return append(cuts, of(func(v *Visit) bool { return reset(&v.Extend) }), of(func(v *Visit) bool { return reset(&v.Forget) }),
 		of(func(v *Visit) bool { return reset(&v.Least) }), of(func(v *Visit) bool { return reset(&v.Most) }),
-		of(func(v *Visit) bool { return reset(&v.Tries) }), of(func(v *Visit) bool { return reset(&v.Do) }))
+		of(func(v *Visit) bool { return reset(&v.Tries) }), of(func(v *Visit) bool { return reset(&v.Do) }),
+		of(func(v *Visit) bool { return reset(&v.Force) }))
 }
 
 // reset sets a field to its zero value. It returns false if the field had this value already.

@@ -64,7 +64,7 @@ func (h *History) admits(c change) bool {
 	if c.reg.fenced {
 		return h.store.guard.Check(context.Background(), c.reg.name, c.token) == nil
 	}
-	return c.lease.Validity() > 0
+	return c.lease.Validity() > 0 && !c.unprotected
 }
 
 // counting is the model of the registers: every change has read what the one before it wrote.

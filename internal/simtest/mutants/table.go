@@ -1,13 +1,14 @@
 package main
 
 const (
-	acquire  = "internal/quorum/acquire.go"
-	claim    = "internal/quorum/claim.go"
-	withdraw = "internal/quorum/withdraw.go"
-	tally    = "internal/quorum/tally.go"
-	lua      = "internal/node/script/lua/"
-	connect  = "internal/node/redisnode/connect.go"
-	wire     = "internal/node/redisnode/wire.go"
+	acquire    = "internal/quorum/acquire.go"
+	claim      = "internal/quorum/claim.go"
+	withdraw   = "internal/quorum/withdraw.go"
+	quarantine = "internal/quorum/quarantine.go"
+	tally      = "internal/quorum/tally.go"
+	lua        = "internal/node/script/lua/"
+	connect    = "internal/node/redisnode/connect.go"
+	wire       = "internal/node/redisnode/wire.go"
 )
 
 // mutants are the faults, by what they break.
@@ -62,24 +63,84 @@ var mutants = []mutant{
 	{"a master whose clock is set back is silent for as long", lua + "record.lua", "if micros - start < -1000000 then", "if false then", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
 
 	{"an extension does not tell for how long a master must remember", lua + "mutex/extend.lua", "  note(", "  local _ = (",
-		test("./redlock", "TestAMasterIsSilentForAsLongAsWhatItForgot")},
-	{"a master that forgot locks asks one master too few", "internal/quorum/guard.go", "others > len(all)", "others >= len(all)",
+		test("./redlock", "TestQuarantine_CoversExtension")},
+	{"a master that forgot locks asks one master too few", quarantine, "witnesses >= min", "witnesses+1 >= min",
 		test("./redlock", "TestAMasterThatForgotAsksAsManyAsItNeeds")},
-	{"a master that forgot locks ignores rounds under way", "internal/quorum/guard.go", "mine.Ago >= took+span", "mine.Ago >= 0",
+	{"a master that forgot locks ignores rounds under way", quarantine, "m.Ago < s.took+span", "m.Ago < 0",
 		test("./redlock", "TestALeaseThatIsJustBeingGrantedIsNotForgotten")},
 
 	{"a client begins a silence again while another one ends it", "internal/quorum/guard.go", "Again: pause == span", "Again: true", test("./redlock", "TestClientsWhoseClocksAreFarApartDeployTogether")},
 	{"a client waits until its clock has caught up", "internal/quorum/guard.go", "Again: pause == span", "Again: false", test("./redlock", "TestAClientWhoseClockIsBehindEndsTheSilenceToo")},
 	{"a flush counts as a restart", lua + "record.lua", "changes == '0' and", "changes and", test("./redlock", "TestAMasterThatForgotAsksAsManyAsItNeeds")},
-	{"a master votes before its clock is set", "internal/quorum/guard.go", "mine.Behind > span", "false", test("./redlock", "TestAMasterWhoseClockIsBehindDoesNotVoteUntilItIsSet")},
+	{"a master votes before its clock is set", quarantine, "m.Behind <= span", "true", test("./redlock", "TestAMasterWhoseClockIsBehindDoesNotVoteUntilItIsSet")},
 	{"the silence after an old restart begins only now", lua + "record.lua", "math.max(0, uptime - 1) * 1000000", "0", test("./redlock", "TestAMasterThatRestartedLongAgoVotesAtOnce")},
+
+	// Quarantine.
+	{"quarantine: a client's clock shortens it", lua + "node/check.lua", "micros - ago * 1000", "start",
+		schedules(1000)},
+	{"quarantine: a client's clock prolongs it", lua + "record.lua", "  redis.call('DEL', keys.asked)\n", "",
+		test("./redlock", "TestQuarantine_NotProlongedByClientClock")},
+	{"quarantine: a clock that was set back prolongs it", lua + "node/check.lua", "math.min(ends - now, longest + 1000)", "ends - now",
+		test("./redlock", "TestQuarantine_RollingRestartIsNoOutage")},
+	{"quarantine: masters with data count as new", lua + "record.lua", "used and 'old' or ", "",
+		schedules(1000)},
+	{"quarantine: too few witnesses while a master is added", quarantine, "min(Size(n), n-1)", "n-Size(n)+1",
+		schedules(1000)},
+	{"quarantine: it ends before clocks pass lost tokens", quarantine, "max(left, minQuarantine-m.Ago)", "left",
+		schedules(1000)},
+	{"quarantine: a larger WithMaxTTL is ignored", quarantine, "s.outlasting(m.Ago)", "0",
+		test("./redlock", "TestQuarantine_CoversLargerMaxTTL")},
+	{"quarantine: only an acquire resolves it", "internal/node/guard.go", "\t\tg.OnUnresolved()\n", "",
+		test("./redlock", "TestQuarantine_ResolvedWithoutAcquire")},
+	{"quarantine: a full master refuses connections", lua + "node/check.lua", "prune(KEYS[4], now)", "",
+		test("./redlock", "TestQuarantine_FullMasterAcceptsConnections")},
+	{"quarantine: Health misses an unresolved one", "redlock/probe.go", "Silent = time.Second", "Silent = 0",
+		test("./redlock", "TestQuarantine_HealthReportsUnresolved")},
+	{"quarantine: slow rounds never count", "internal/quorum/overlap.go", "return Most(twice)", "return false",
+		schedules(100)},
+	{"quarantine: slow rounds always count", "internal/quorum/overlap.go", "return Most(twice)", "return true",
+		test("./redlock", "TestSlowRound_LostGrantDoesNotCount")},
+	{"quarantine: a script uses an undeclared key", lua + "node/check.lua", "asked = KEYS[3]", "asked = KEYS[3] .. '2'",
+		schedules(100)},
+
+	// Long locks.
+	{"long lock: it prolongs the quarantine", claim, "!op.Guard.IsLong(d)", "d > 0",
+		schedules(100)},
+	{"long lock: it is not copied", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed < 0",
+		schedules(500)},
+	{"long lock: it is not copied in the fallback", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed > 0 && !e.guard.IsLong(states[dst].Ago)",
+		schedules(1000)},
+	{"long lock: copies are not passed on", lua + "long/index.lua", "  retain(index, entry('copy', key, hold), now, ttl)\n", "",
+		test("./redlock", "TestQuarantine_LongLockBarsOnlyItsName")},
+	{"long lock: only one page is copied", "internal/quorum/copy.go", "page.Next == 0", "page.Next >= 0",
+		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
+	{"long lock: every client copies the index", lua + "long/copy.lua", "entries == 0 and", "false and",
+		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
+	{"long lock: a flushed index counts as copied", "internal/quorum/copy.go", " || m.Record != record", "",
+		test("./redlock", "TestLongLock_SourceLosesDataWhileCopied")},
+	{"long lock: its witness is asked only once", quarantine, "retried && ", "",
+		test("./redlock", "TestLongLock_OnlyWitnessMissesOneCheck")},
+	{"long lock: an isolated client resolves", quarantine, " && s.replies() >= Size(n)", "",
+		test("./redlock", "TestLongLock_IsolatedClientDoesNotResolve")},
+	{"long lock: its release skips masters", withdraw, "plain.Long && asked > 0", "false",
+		test("./redlock", "TestLongLock_ReleaseReachesAllMasters")},
+	{"long lock: its release leaves no tombstone", lua + "long/release.lua", "quarantine ~= 'told'", "false",
+		test("./redlock", "TestLongLock_ReleaseOvertakesCopy")},
+	{"long lock: a quarantined master drops a minimum hold", lua + "long/release.lua", "(copied or quarantine)", "copied",
+		test("./redlock", "TestLongLock_MinHoldStartsDuringQuarantine")},
+	{"long lock: a downgrade leaves the writer's copy", lua + "long/update.lua", "final and dropCopies", "false and dropCopies",
+		test("./redlock", "TestLongLock_DowngradeAdmitsReaders")},
+	{"long lock: a forced release leaves its copies", "redlock/status.go", "!t.client.slotted", "t.client.config.guard.IsOn()",
+		test("./redlock", "TestLongLock_ForceReleaseRemovesCopies")},
+	{"long lock: a copy does not occupy its slot", lua + "single/semaphore.lua", "if vacant(copy.mode) then", "if false then",
+		test("./redlock", "TestLongLock_PermitBarsOnlyItsSlot")},
 
 	// Permits.
 	{"a late acquire moves a permit that was extended", lua + "single/semaphore.lua", "redis.call('SET', KEYS[1], 'held', 'PX', ttl)", "", test("./redlock", "TestAnExtendedPermitIsNotMovedByALateAcquire")},
 
 	// Readers and writers.
 	{"readers live as long as the last of them", lua + "single/rw.lua", "string.format('(%.0f', now)", "'(0'", schedules(1000)},
-	{"a reader enters beside a writer", lua + "single/reader.lua", "return writing() or before(", "return before(", schedules(100)},
+	{"a reader enters beside a writer", lua + "single/reader.lua", "return writing() or copied(", "return copied(", schedules(100)},
 	{"a downgrade lets others write", lua + "single/reader.lua", "  lengthen(redis.call('PTTL', writer))\n", "", schedules(500)},
 	{"readers pass a writer that waits", lua + "single/rw.lua", "elseif all or mode == 'W' then", "elseif all then", schedules(500)},
 

@@ -1,0 +1,118 @@
+package simtest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// This file detects where a schedule breaks an assumption of docs/guarantees.md. The checks exempt only what is affected.
+
+// resolved marks the leases that are unprotected now that a client has resolved a quarantine. The caller holds mu.
+func (h *History) resolved(l *link, seen node.Record, m *node.Memory) {
+	_, waited := seen.Silence()
+	for _, s := range h.stays {
+		if !h.forgot(l.node, s.called) {
+			continue
+		}
+		// Assumption "Memory": masters that have lost everything look new to a new client.
+		if seen.IsNew() && m.Record.Remembers() && h.emptied(s.called) >= h.plan.quorumOf(s.client) {
+			s.unprotected, s.erased = true, true
+		}
+		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
+		if m.Ago > waited && s.longest > waited && !h.hasWitness(s, l.client) {
+			s.unprotected = true
+		}
+	}
+}
+
+// emptied returns how many masters have lost all their data since then. The caller holds mu.
+func (h *History) emptied(since time.Duration) int {
+	masters := map[int]bool{}
+	for _, f := range h.plan.Faults {
+		if f.Kind == Wipe && !f.Partial && since <= f.At && f.At <= h.now() {
+			masters[f.Node] = true
+		}
+	}
+	return len(masters)
+}
+
+// hasWitness reports whether a master certainly knows the lease and replies to the client. The caller holds mu.
+func (h *History) hasWitness(s *stay, client int) bool {
+	if s.lease == nil || h.plan.Loss > 0 {
+		return false
+	}
+	for i := range h.plan.nodesOf(client) {
+		faulty := slices.ContainsFunc(h.plan.Faults, func(f Fault) bool {
+			return f.At <= h.now() && (f.hits(max(f.At, s.called), client, i) || f.Kind < Pause && f.hits(max(f.At, s.called), s.client, i))
+		})
+		if !faulty && h.net.stands(i, s.lock, s.lease.Holder()) {
+			return true
+		}
+	}
+	return false
+}
+
+// tokenMayFall reports whether the token of o may be lost, and the clocks differ by more than its age: the assumption
+// "Token clocks". The caller holds mu.
+func (h *History) tokenMayFall(o *stay) bool {
+	p := h.plan
+	expired := p.Idle > 0 && h.now()-o.called > p.Idle
+	if !expired && !slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.at >= o.called }) {
+		return false
+	}
+	var skew time.Duration
+	if len(p.Ahead) > 0 {
+		skew = slices.Max(p.Ahead) - slices.Min(p.Ahead)
+	}
+	if skew == 0 && p.Guard && !expired && !o.erased {
+		return false // the quarantine covers the clocks of clients
+	}
+	if p.hasSkew() {
+		skew += 2 * time.Second // a master accepts a client's clock within a second of its own
+	}
+	return h.now()-o.granted < skew+h.now()/100 // the rates differ too
+}
+
+func (p *Plan) hasSkew() bool {
+	return len(p.Ahead) > 0 || slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Ahead != 0 })
+}
+
+func (p *Plan) changesMembership() bool {
+	return slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Fewer })
+}
+
+// disturbsDeployment reports whether the assumption "First deployment" may be broken by this time, so that new masters
+// are quarantined like restarted ones.
+func (p *Plan) disturbsDeployment(at time.Duration) bool {
+	return p.Loss > 0 || p.changesMembership() || p.hasSkew() ||
+		slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.At <= at }) ||
+		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Closes > 0 && c.Closes <= at })
+}
+
+// copied records which holders a master has copies of. The caller holds mu.
+func (h *History) copied(master int, page *node.Page) {
+	for _, e := range page.Entries {
+		_, holder, _ := strings.Cut(e.Hold, " ")
+		h.copies[placement{master, holder}] = true
+	}
+}
+
+// placement is a holder on a master.
+type placement struct {
+	master int
+	holder string
+}
+
+// isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed a
+// master: the assumption "Releases arrive". The caller holds mu.
+func (h *History) isStaleCopy(master int, v node.Vote) bool {
+	s := h.byHolder[v.Holder]
+	if s == nil || !h.copies[placement{master, v.Holder}] || s.holds() && s.lease.Holder() == v.Holder {
+		return false
+	}
+	_, missed := h.missedRelease.Load(v.Holder)
+	return missed || h.plan.Clients[s.client].Fewer
+}

@@ -69,10 +69,14 @@ func (c *Claim) Longest() time.Duration { return c.longest }
 
 // Extend asks for ttl from now on. Call Wait for the result, before any other operation on the claim.
 func (c *Claim) Extend(ttl time.Duration) *Extension {
-	e := c.engine
 	c.mu.Lock() // late answers to the acquire may clean up at the same time
 	c.longest = max(c.longest, ttl)
 	c.mu.Unlock()
+	return c.startExtension(ttl)
+}
+
+func (c *Claim) startExtension(ttl time.Duration) *Extension {
+	e := c.engine
 	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.op(node.Repair, ttl)}
 	x.latest = x
 	op := c.op(node.Extend, ttl)
@@ -131,7 +135,7 @@ func (x *Extension) repeatIfSlow() bool {
 		return false
 	}
 	if x.confirmed = x.grants.confirmedBy(x.latest.round, x.latest.start); !x.confirmed {
-		x.latest = x.claim.Extend(x.ttl)
+		x.latest = x.claim.startExtension(x.ttl)
 	}
 	return !x.confirmed
 }

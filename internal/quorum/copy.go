@@ -30,7 +30,7 @@ func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
 func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
 	for page := new(node.Page); ; {
 		m := e.call(i, &node.Op{Kind: node.List, Guard: e.guard, Page: page}).Memory
-		if m == nil || m.Record != record {
+		if m == nil || m.Record != record && record != "" { // it is empty without permission to use INFO
 			return false
 		}
 		page = m.Page

@@ -73,25 +73,11 @@ func (e *Engine) recallAll() {
 			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Seen: told[i].Seen, TTL: told[i].TTL, Again: pause == span}
 		})
 		states := newRestartStates(votes, e.clock.Since(start))
-		if incomplete++; states.replies() == len(votes) {
+		incomplete++
+		if states.replies() == len(votes) {
 			incomplete = 0
 		}
-		open, known, missed := 0, 0, 0
-		for i, v := range votes {
-			if v.Memory == nil && told[i].Seen != "" {
-				missed++
-				continue
-			}
-			told[i] = node.Op{}
-			if v.Memory == nil || !v.Memory.Record.IsOpen() {
-				continue
-			}
-			open++
-			if left, is := states.quarantine(i, incomplete >= tries); is && e.copyLongLocks(states.nodes, i) {
-				told[i] = node.Op{Seen: v.Memory.Record, TTL: left}
-				known++
-			}
-		}
+		open, known, missed := e.prepareResolutions(told, states, incomplete >= tries)
 		switch {
 		case open == 0 && missed < Size(len(e.nodes)):
 			return
@@ -104,4 +90,25 @@ func (e *Engine) recallAll() {
 			}
 		}
 	}
+}
+
+// prepareResolutions sets told to what the next Check tells each node, after copying the long locks to it. It returns
+// how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their resolution.
+func (e *Engine) prepareResolutions(told []node.Op, states restartStates, retried bool) (open, known, missed int) {
+	for i, m := range states.nodes {
+		if m == nil && told[i].Seen != "" {
+			missed++
+			continue
+		}
+		told[i] = node.Op{}
+		if m == nil || !m.Record.IsOpen() {
+			continue
+		}
+		open++
+		if left, ok := states.quarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
+			told[i] = node.Op{Seen: m.Record, TTL: left}
+			known++
+		}
+	}
+	return open, known, missed
 }

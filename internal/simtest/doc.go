@@ -1,11 +1,13 @@
 // Package simtest runs the real client in random schedules, over masters in memory. It checks what the design promises:
-// I1 to I5, I7, I8, and that a free lock goes to somebody who waits for it.
+// I1 to I5, I7 to I10, and that a free lock goes to somebody who waits for it.
 //
 // One seed is one schedule. The schedule says what the callers of some clients do, which masters are killed, wiped or
 // frozen, and which links are cut. It also says which clients are paused, killed, closed or deaf, and whose clocks are
 // hours off. For each message, it says how long it takes, whether it is lost, and how late it may come. The same seed
-// gives the same run, to the nanosecond. All this happens in a testing/synctest bubble, where ten seconds take about
-// five milliseconds.
+// gives the same run, to the nanosecond. All this happens in a testing/synctest bubble.
+//
+// Options and faults are drawn in combination. A check exempts only what breaks an assumption of docs/guarantees.md: see
+// assumptions.go.
 //
 //	make sim SEEDS=20000                                       # new schedules, a fifth for each kind
 //	go test ./internal/simtest -run Simulation/rw -seeds 1 -seed 42 -out /tmp   # one of them again

@@ -25,7 +25,7 @@ var (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// I1 to I5, I7, I8 and progress, for every kind of lock, in random schedules.
+// I1 to I5, I7 to I10 and progress, for every kind of lock, in random schedules.
 func TestSimulation(t *testing.T) {
 	seed := *first
 	if seed == 0 {

@@ -116,7 +116,7 @@ var mutants = []mutant{
 		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
 	{"long lock: every client copies the index", lua + "long/copy.lua", "entries == 0 and", "false and",
 		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
-	{"long lock: a flushed index counts as copied", "internal/quorum/copy.go", " || m.Record != record", "",
+	{"long lock: a flushed index counts as copied", "internal/quorum/copy.go", "m.Record != record", "false",
 		test("./redlock", "TestLongLock_SourceLosesDataWhileCopied")},
 	{"long lock: its witness is asked only once", quarantine, "retried && ", "",
 		test("./redlock", "TestLongLock_OnlyWitnessMissesOneCheck")},

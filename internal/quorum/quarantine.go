@@ -43,10 +43,12 @@ func (s restartStates) quarantine(i int, retried bool) (left time.Duration, ok b
 	case enough && m.Behind <= span: // a clock that is behind expires locks early once it is corrected
 	case m.Ago <= maxTTL:
 		return 0, false
-	case s.replies() == n, retried && s.replies() >= Size(n):
-		left = s.outlasting(m.Ago)
-	default: // a missing node may be the only one that knows a long lock
+	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
 		return 0, false
+	case m.Behind > span: // the clocks disagree, so Ago may be too large
+		left = max(left, s.outlasting(m.Ago))
+	default:
+		left = s.outlasting(m.Ago)
 	}
 	return max(left, minQuarantine-m.Ago), true
 }

@@ -21,11 +21,22 @@ func (h *History) resolved(l *link, seen node.Record, m *node.Memory) {
 		if seen.IsNew() && m.Record.Remembers() && h.emptied(s.called) >= h.plan.quorumOf(s.client) {
 			s.unprotected, s.erased = true, true
 		}
+		// Assumption "No clock jumps": after one, a client whose clock is ahead overestimates the quarantine's age.
+		if h.overestimates(l) && m.Ago > waited && !h.hasWitness(s, l.client) {
+			s.unprotected, s.erased = true, true
+		}
 		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
 		if m.Ago > waited && s.longest > waited && !h.hasWitness(s, l.client) {
 			s.unprotected = true
 		}
 	}
+}
+
+// overestimates reports whether the master's clock has jumped, and the client's is ahead of another client's.
+func (h *History) overestimates(l *link) bool {
+	p := h.plan
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Node == l.node && f.Behind > 0 && f.At < h.now() }) &&
+		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Ahead < p.Clients[l.client].Ahead })
 }
 
 // emptied returns how many masters have lost all their data since then. The caller holds mu.

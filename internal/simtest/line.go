@@ -158,6 +158,8 @@ func (h *History) bound() time.Duration {
 		return node.BeatTTL + latest
 	case h.plan.looks():
 		return time.Second
+	case h.plan.Nodes%2 == 0 || h.plan.changesMembership(): // a reservation on half of the masters has to expire first
+		return node.Reserved + 80*time.Millisecond + 3*h.plan.Reach
 	default:
 		return 80*time.Millisecond + 3*h.plan.Reach
 	}

@@ -15,11 +15,11 @@ func (d *dice) environment(p *Plan) {
 		}
 	}
 	// Assumption "Membership": sets differ by one master, and with fewer than three there is no guard.
-	skewed, changing := d.odds(3), d.odds(6) && (p.Nodes > 3 || p.Nodes > 1 && !p.Guard)
+	skewed, changing := d.odds(3), d.odds(3) && (p.Nodes > 3 || p.Nodes > 1 && !p.Guard)
 	short := p.Guard && !d.odds(3)
 	for i := range p.Clients {
 		c := &p.Clients[i]
-		c.Fewer = changing && d.odds(2)
+		c.Fewer = changing && (i == 0) != d.odds(4)
 		if skewed {
 			c.Ahead = d.skew()
 		}
@@ -31,7 +31,7 @@ func (d *dice) environment(p *Plan) {
 	case p.Guard && d.odds(2):
 		d.bareMajority(p)
 	case p.Guard:
-		d.restarts(p, d.upTo(3*time.Second), d.IntN(4))
+		d.restarts(p, d.upTo(3*time.Second), d.IntN(p.Nodes), d.IntN(4))
 	case d.odds(5): // assumption "Memory": without the guard, a master stays away until its locks have ended
 		p.Faults = append(p.Faults, Fault{At: d.upTo(3 * time.Second), For: p.longest(-1) + 100*ms, Kind: Wipe, Node: d.IntN(p.Nodes)})
 	}
@@ -43,14 +43,14 @@ func (d *dice) skew() time.Duration {
 	return d.upTo(2*limit) - limit
 }
 
-// restarts lets n masters lose data, starting at this time. Their quarantines may overlap.
-func (d *dice) restarts(p *Plan, at time.Duration, n int) {
+// restarts lets n masters lose data, starting with this time and master. Their quarantines may overlap.
+func (d *dice) restarts(p *Plan, at time.Duration, master, n int) {
 	pause := d.upTo(3 * time.Second)
 	if d.odds(3) {
 		pause += p.largestMaxTTL() + 2*time.Second
 	}
 	for range n {
-		f := Fault{At: at, For: d.upTo(500 * ms), Kind: Wipe, Node: d.IntN(p.Nodes)}
+		f := Fault{At: at, For: d.upTo(500 * ms), Kind: Wipe, Node: master}
 		switch d.IntN(6) {
 		case 0:
 			f.Behind = time.Hour
@@ -65,7 +65,7 @@ func (d *dice) restarts(p *Plan, at time.Duration, n int) {
 			}
 		}
 		p.Faults = append(p.Faults, f)
-		at += f.For + pause
+		at, master = at+f.For+pause, d.IntN(p.Nodes)
 	}
 }
 
@@ -84,11 +84,15 @@ func (d *dice) bareMajority(p *Plan) {
 		}
 		c.Callers = []Caller{append(Caller{first}, c.Callers[0][:d.IntN(2)]...)}
 	}
-	for _, i := range d.Perm(p.nodesOf(0))[p.quorumOf(0):] {
+	masters := d.Perm(p.nodesOf(0))
+	for _, i := range masters[p.quorumOf(0):] {
 		p.Faults = append(p.Faults, Fault{For: 2 * restart, Kind: Cut, Node: i})
 	}
+	if d.odds(3) {
+		p.Faults = append(p.Faults, Fault{At: restart, For: d.upTo(10 * time.Second), Kind: Cut, Client: -1, Node: masters[1]})
+	}
 	p.Deployed = true
-	d.restarts(p, restart, 1+d.IntN(3))
+	d.restarts(p, restart, masters[0], 1+d.IntN(3))
 }
 
 // distant makes a plan in which a round trip takes more than a second, within the node timeout. It has one caller, as

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -136,7 +137,9 @@ func (b *batch) arrive() {
 func (b *batch) execute(calls []sent) []node.Vote {
 	votes := make([]node.Vote, len(calls))
 	for i := range calls {
-		votes[i] = nodetest.Ask(b.conn, calls[i].op)
+		op := *calls[i].op
+		op.Floor = cmp.Or(op.Floor, b.clock.Now().Wall.UnixMicro()) // for the handshake after a restart
+		votes[i] = nodetest.Ask(b.conn, &op)
 		b.net.log.voted(b.link, b.limit-b.net.plan.timeout(), calls[i].op, votes[i])
 	}
 	return votes

@@ -130,6 +130,7 @@ type link struct {
 	net          *network
 	client, node int
 	conn         *memnode.Node
+	clock        *clock // of the client
 
 	mu      sync.Mutex
 	queue   []waiting

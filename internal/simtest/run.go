@@ -67,11 +67,11 @@ type world struct {
 // connect creates client i.
 func (w *world) connect(t *testing.T, i int) *redlock.Client {
 	t.Helper()
+	own := &clock{seed: mix(w.plan.Seed, uint64(i)), start: w.start, rate: w.plan.Clients[i].Rate, ahead: w.plan.Clients[i].Ahead}
 	links := make([]node.Node, w.plan.nodesOf(i))
 	for j, m := range w.net.masters[:len(links)] {
-		links[j] = &link{net: w.net, client: i, node: j, conn: m.Connect(w.plan.timeout())}
+		links[j] = &link{net: w.net, client: i, node: j, clock: own, conn: m.Connect(w.plan.timeout())}
 	}
-	own := &clock{seed: mix(w.plan.Seed, uint64(i)), start: w.start, rate: w.plan.Clients[i].Rate, ahead: w.plan.Clients[i].Ahead}
 	opts := []redlock.ClientOption{
 		redlock.WithNodeTimeout(w.plan.timeout()), redlock.WithRestartGuard(w.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only

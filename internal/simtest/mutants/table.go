@@ -173,7 +173,7 @@ var mutants = []mutant{
 	{"a retry uses the connection that has just failed", "internal/node/redisnode/lane.go", "if recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
 	{"a retry fails with an earlier dial", connect, "if l.recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
 	{"an idle client reconnects forever", connect, "if l.used {", "if true {", test("./internal/node/redisnode", "TestConnect_IdleClientStaysDisconnected")},
-	{"an idle client misses a failover", connect, "return age >= FailoverLag &&", "return false &&", test("./internal/node/redisnode", "TestSentinel")},
+	{"an idle client misses a failover", connect, "case age < FailoverLag:", "case true:", test("./internal/node/redisnode", "TestSentinel")},
 	{"a hung Sentinel costs the connection", connect, "!l.failover && ", "", test("./internal/node/redisnode", "TestSentinel")},
 	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin")},
 

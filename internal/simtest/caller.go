@@ -125,14 +125,14 @@ func (c *caller) hold(s *stay, v *Visit, lease *redlock.Lease, rw *redlock.RWMut
 }
 
 func (c *caller) forceRelease(v *Visit, holder string) error {
-	ctx := context.Background()
+	ctx, ttl := context.Background(), redlock.WithTTL(v.TTL) // of the tombstone
 	switch l := v.Lock; l.Kind {
 	case node.Mutex:
-		return c.client.Group(l.Names).ForceRelease(ctx, holder)
+		return c.client.Group(l.Names, ttl).ForceRelease(ctx, holder)
 	case node.Semaphore:
-		return c.client.Semaphore(l.Names[0], l.Permits).ForceRelease(ctx, holder)
+		return c.client.Semaphore(l.Names[0], l.Permits, ttl).ForceRelease(ctx, holder)
 	default:
-		return c.client.RWMutex(l.Names[0]).ForceRelease(ctx, holder)
+		return c.client.RWMutex(l.Names[0], ttl).ForceRelease(ctx, holder)
 	}
 }
 

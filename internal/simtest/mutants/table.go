@@ -113,7 +113,7 @@ var mutants = []mutant{
 	{"long lock: it is not copied in the fallback", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed > 0 && !e.guard.IsLong(states[dst].Ago)",
 		schedules(1000)},
 	{"long lock: copies are not passed on", lua + "long/index.lua", "  retain(index, entry('copy', key, hold), now, ttl)\n", "",
-		test("./redlock", "TestQuarantine_LongLockBarsOnlyItsName")},
+		test("./redlock", "TestLongLock_SurvivesRollingRestarts")},
 	{"long lock: only one page is copied", "internal/quorum/copy.go", "page.Next == 0", "page.Next >= 0",
 		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
 	{"long lock: every client copies the index", lua + "long/copy.lua", "entries == 0 and", "false and",

@@ -17,7 +17,8 @@ var mutants = []mutant{
 	{"the drift allowance is added", "internal/drift/drift.go", "ttl - elapsed - Allowance", "ttl - elapsed + Allowance", schedules(100)},
 	{"validity counts from the reply", acquire, "res = e.timed(res, req.TTL, start)", "res = e.timed(res, req.TTL, e.clock.Now())", schedules(500)},
 	{"an extension's validity counts from the reply", claim, "e.timed(res, x.ttl, x.start)", "e.timed(res, x.ttl, e.clock.Now())", schedules(500)},
-	{"an extension shortens the lock on the nodes", lua + "mutex/extend.lua", "math.max(lives[i], ARGV[2])", "ARGV[2]", schedules(5000)},
+	{"an extension shortens the lock on the nodes", lua + "mutex/extend.lua", "math.max(lives[i], ARGV[2])", "ARGV[2]",
+		test("./redlock", "TestAShorterExtensionEndsTheLeaseEarlierAndTheKeysKeepTheirPromise")},
 
 	// Majorities.
 	{"a minority is enough", tally, "return n/2 + 1", "return max(1, n/2)", schedules(100)},
@@ -58,7 +59,7 @@ var mutants = []mutant{
 	{"a full queue counts as a fault of the master", "redlock/health.go", "errors.Is(v.Err, node.ErrFull)", "errors.Is(v.Err, context.Canceled)", test("./redlock", "TestAFullQueueIsNoSickMaster")},
 
 	// Nodes that forget locks.
-	{"a node that may have forgotten votes", lua + "record.lua", "kind == 'told' and ago > tonumber(length)", "ago >= 0", schedules(500)},
+	{"a node that may have forgotten votes", lua + "record.lua", "kind == 'told' and ago >= tonumber(length)", "ago >= 0", schedules(500)},
 	{"a master's silence ends when its clock is set", lua + "record.lua", "math.min(micros - start,", "math.max(micros - start,", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
 	{"a master whose clock is set back is silent for as long", lua + "record.lua", "if micros - start < -1000000 then", "if false then", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
 

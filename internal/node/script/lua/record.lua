@@ -86,7 +86,7 @@ local function silent(keys, record, terms, micros, stamp)
   local ago = since(keys, start, micros, stamp)
   if not ago then
     return silent(keys, nil, terms, micros, stamp)
-  elseif kind == 'told' and ago > tonumber(length) then
+  elseif kind == 'told' and ago >= tonumber(length) then
     resolve(keys, id)
     return nil
   end

@@ -96,7 +96,7 @@ func TestStatusOfNodes(t *testing.T) {
 // Masters that have restarted do not vote for a while, also if nobody has asked them since. Who looks must find what run will.
 func TestStatusAndDoctorSeeWhatRunWill(t *testing.T) {
 	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("job"))
+	lockIt(t, client.Mutex("job", redlock.WithTTL(time.Hour))) // a long lock does not prolong the quarantine
 	_ = client.Close()
 	restart := func() {
 		for _, s := range servers[:2] {

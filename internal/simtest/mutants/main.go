@@ -6,6 +6,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -30,17 +31,20 @@ type mutant struct {
 // finder is what must find a fault: this many schedules of every kind, or a test of a package.
 type finder struct {
 	schedules     int
+	kind          string // of the schedules; "": every kind
 	folder, tests string
 }
 
 func schedules(n int) finder { return finder{schedules: n} }
+
+func schedulesOf(kind string, n int) finder { return finder{schedules: n, kind: kind} }
 
 func test(folder, name string) finder { return finder{folder: folder, tests: "^" + name + "$"} }
 
 // String says what the finder is.
 func (f finder) String() string {
 	if f.schedules > 0 {
-		return fmt.Sprintf("%d schedules of every kind", f.schedules)
+		return fmt.Sprintf("%d schedules of %s", f.schedules, cmp.Or(f.kind, "every kind"))
 	}
 	return f.folder + " " + f.tests
 }
@@ -48,7 +52,7 @@ func (f finder) String() string {
 // args returns the arguments for go test.
 func (f finder) args(seed uint64) []string {
 	if f.schedules > 0 {
-		return []string{"./internal/simtest", "-run", "^TestSimulation$", "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(f.schedules)}
+		return []string{"./internal/simtest", "-run", "^TestSimulation$/" + f.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(f.schedules)}
 	}
 	return []string{f.folder, "-run", f.tests}
 }

@@ -30,7 +30,7 @@ var mutants = []mutant{
 	{"the token is the highest number, whoever knows it", acquire, "if Most(agreed) {", "if slices.Contains(agreed, true) {", schedules(500)},
 	{"a raise accepts a counter that is there already", lua + "mutex/raise.lua", "number >= tonumber(ARGV[2])", "number > tonumber(ARGV[2])",
 		test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")},
-	{"a raise of a permit accepts a counter that is there already", lua + "single/raise.lua", "number >= tonumber(ARGV[5])", "number > tonumber(ARGV[5])", schedules(500)},
+	{"a raise of a permit accepts a counter that is there already", lua + "single/raise.lua", "number >= tonumber(ARGV[5])", "number > tonumber(ARGV[5])", schedulesOf("rw", 500)},
 	{"a counter that was lost begins at 1", lua + "mutex/acquire.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
 
 	// Messages that arrive late, and locks that must not stay.
@@ -142,10 +142,10 @@ var mutants = []mutant{
 	{"a late acquire moves a permit that was extended", lua + "single/semaphore.lua", "redis.call('SET', KEYS[1], 'held', 'PX', ttl)", "", test("./redlock", "TestAnExtendedPermitIsNotMovedByALateAcquire")},
 
 	// Readers and writers.
-	{"readers live as long as the last of them", lua + "single/rw.lua", "string.format('(%.0f', now)", "'(0'", schedules(1000)},
+	{"readers live as long as the last of them", lua + "single/rw.lua", "string.format('(%.0f', now)", "'(0'", schedulesOf("rw", 1000)},
 	{"a reader enters beside a writer", lua + "single/reader.lua", "return writing() or copied(", "return copied(", schedules(100)},
 	{"a downgrade lets others write", lua + "single/reader.lua", "  lengthen(redis.call('PTTL', writer))\n", "", schedules(500)},
-	{"readers pass a writer that waits", lua + "single/rw.lua", "elseif all or mode == 'W' then", "elseif all then", schedules(500)},
+	{"readers pass a writer that waits", lua + "single/rw.lua", "elseif all or mode == 'W' then", "elseif all then", schedulesOf("rw", 500)},
 
 	// The life of leases and clients.
 	{"a lost lease forgets its minimum hold", "redlock/over.go", "l.claim.Withdraw(l.restOfMinimum())", "l.claim.Withdraw(0)", test("./redlock", "TestTheMinimumHoldsHoweverTheLeaseEnds")},
@@ -161,7 +161,7 @@ var mutants = []mutant{
 
 	// Waiting.
 	{"a waiter is not woken", "redlock/hub.go", "w.hear(i)", "_ = w", schedules(100)},
-	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedules(1000)},
+	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
 	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./redlock", "TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt")},
 	{"a refused group notes its rival under all names", lua + "mutex/acquire_waiting.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
 	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire_waiting.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},

@@ -162,7 +162,7 @@ var mutants = []mutant{
 	// Waiting.
 	{"a waiter is not woken", "redlock/hub.go", "w.hear(i)", "_ = w", schedules(100)},
 	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
-	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./redlock", "TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt")},
+	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./internal/node/memnode", "TestQueue_NumbersExceedRemovedTickets")},
 	{"a refused group notes its rival under all names", lua + "mutex/acquire_waiting.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
 	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire_waiting.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},
 
@@ -174,9 +174,9 @@ var mutants = []mutant{
 	{"a retry uses the connection that has just failed", "internal/node/redisnode/lane.go", "if recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
 	{"a retry fails with an earlier dial", connect, "if l.recheck {", "if false {", test("./internal/node/redisnode", "TestReconnect")},
 	{"an idle client reconnects forever", connect, "if l.used {", "if true {", test("./internal/node/redisnode", "TestConnect_IdleClientStaysDisconnected")},
-	{"an idle client misses a failover", connect, "case age < FailoverLag:", "case true:", test("./internal/node/redisnode", "TestSentinel")},
-	{"a hung Sentinel costs the connection", connect, "!l.failover && ", "", test("./internal/node/redisnode", "TestSentinel")},
-	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin")},
+	{"an idle client misses a failover", connect, "case age < FailoverLag:", "case true:", test("./internal/node/redisnode", "TestSentinel_.*")},
+	{"a hung Sentinel costs the connection", connect, "!l.failover && ", "", test("./internal/node/redisnode", "TestSentinel_.*")},
+	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin_SlowProviderGetsThrough")},
 
 	// Turns.
 	{"a caller that backs off keeps its turn", "redlock/wait.go", "w.inLine = false\n\tw.passTurn()", "w.inLine = false",

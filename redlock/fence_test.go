@@ -82,8 +82,8 @@ func TestLocksWithoutOrderRefuseAGuard(t *testing.T) {
 	})
 }
 
-// fenceAfter is a guard that accepts every token after d.
-func fenceAfter(d time.Duration) redlock.Option {
+// slowFence is a guard that accepts every token after d.
+func slowFence(d time.Duration) redlock.Option {
 	return redlock.WithFence(fencingtest.GuardFunc(func(ctx context.Context, _ string, _ fencing.Token) error {
 		select {
 		case <-time.After(d):
@@ -117,7 +117,7 @@ func TestLead_RetriesFenceErrors(t *testing.T) {
 		bubble(t, 3, func(t *testing.T, w *world) {
 			l := acquire(t, w.client().Mutex("a"))
 			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
-			wantErr(t, redlock.Lead(t.Context(), w.client().Mutex("a", fenceAfter(50*ms), redlock.WithWait(time.Second)), nothing), nil)
+			wantErr(t, redlock.Lead(t.Context(), w.client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), nothing), nil)
 		})
 	})
 }
@@ -125,7 +125,7 @@ func TestLead_RetriesFenceErrors(t *testing.T) {
 func TestClose_CancelsFenceCheck(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		c, done := w.client(), make(chan error)
-		go func() { done <- redlock.Do(t.Context(), c.Mutex("a", fenceAfter(3*time.Second)), nothing) }()
+		go func() { done <- redlock.Do(t.Context(), c.Mutex("a", slowFence(3*time.Second)), nothing) }()
 		synctest.Wait()
 		closed := c.Close()
 		wantTook(t, 0, func() { wantErr(t, <-done, redlock.ErrClosed) })
@@ -136,11 +136,11 @@ func TestClose_CancelsFenceCheck(t *testing.T) {
 
 func TestFence_SlowCheckExtendsInTime(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
-		wantErr(t, redlock.Do(t.Context(), w.client().Mutex("a", fenceAfter(8500*ms)), func(context.Context) error {
+		wantErr(t, redlock.Do(t.Context(), w.client().Mutex("a", slowFence(8500*ms)), func(context.Context) error {
 			time.Sleep(ttl)
 			return nil
 		}), nil)
-		l := acquire(t, w.client().Mutex("b", fenceAfter(valid(ttl)-10*ms), redlock.WithAutoExtend(true)))
+		l := acquire(t, w.client().Mutex("b", slowFence(valid(ttl)-10*ms), redlock.WithAutoExtend(true)))
 		time.Sleep(ttl)
 		release(t, l)
 	})

@@ -41,6 +41,7 @@ func TestClient_RetriesOnFreshConnection(t *testing.T) {
 		call func() error
 	}{
 		{"TryAcquire", func() error { _, err := c.Mutex("new").TryAcquire(ctx); return err }},
+		{"Inspect", func() error { _, err := c.Mutex("held").Inspect(ctx); return err }},
 		{"Verify", func() error { return held.Verify(ctx) }},
 		{"Extend", func() error { return held.Extend(ctx, ttl) }},
 		{"Release", func() error { return held.Release(ctx) }},

@@ -69,12 +69,12 @@ func (e *Engine) recallAll() {
 	told := make([]node.Op, len(e.nodes))
 	for pause, incomplete := glance, 0; ; {
 		start := e.clock.Now()
-		votes, _ := e.survey(context.Background(), e.limit, func(i int) *node.Op {
+		res, _ := e.survey(context.Background(), e.limit, func(i int) *node.Op {
 			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Seen: told[i].Seen, TTL: told[i].TTL, Again: pause == span}
 		})
-		states := newRestartStates(votes, e.clock.Since(start))
+		states := newRestartStates(res.Votes, e.clock.Since(start))
 		incomplete++
-		if states.replies() == len(votes) {
+		if states.replies() == len(e.nodes) {
 			incomplete = 0
 		}
 		open, known, missed := e.prepareResolutions(told, states, incomplete >= tries)

@@ -9,19 +9,27 @@ import (
 )
 
 // Survey asks every node and waits for all of them, but no longer than a round with this limit, or until ctx ends. It
-// returns the answers and how long each took, by node. Nodes that have not answered are unknown.
+// returns the answers and how long each took, by node. Nodes that have not answered are unknown. A survey that finds no
+// quorum on stale connections is repeated once.
 func (e *Engine) Survey(ctx context.Context, op *node.Op, limit time.Duration) (votes []node.Vote, took []time.Duration) {
-	return e.survey(ctx, limit, func(int) *node.Op { return op })
+	same := func(int) *node.Op { return op }
+	res, took := e.survey(ctx, limit, same)
+	if e.Reconnect(res) {
+		if again, tookAgain := e.survey(ctx, limit, same); !again.Interrupted {
+			res, took = again, tookAgain
+		}
+	}
+	return res.Votes, took
 }
 
-// survey is Survey with a different operation for each node.
-func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int) *node.Op) (votes []node.Vote, took []time.Duration) {
+// survey is one round of Survey, with an operation for each node. The result always has the votes.
+func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
 	s := &survey{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
 	s.entire = true
 	for i, n := range e.nodes {
 		s.ask(n, i, op(i), s)
 	}
-	s.wait(ctx, limit)
+	res = s.wait(ctx, limit)
 	s.drop()
 	took = make([]time.Duration, len(e.nodes))
 	for i := range took {
@@ -29,7 +37,8 @@ func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.votes(s.missing), took
+	res.Votes = s.votes(s.missing)
+	return res, took
 }
 
 // survey is a round that also measures how long each node takes.

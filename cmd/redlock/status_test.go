@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -27,6 +28,15 @@ func fleetUnderTest(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = client.Close() })
+	// An acquire returns at a quorum, and would miss a new master whose quarantine is still unresolved.
+	if err := lockIt(t, client.Mutex("deploy", redlock.WithTTL(5*time.Second))).Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range servers {
+		redistest.Eventually(t, s.Addr+" votes", func() bool {
+			return node.Record(s.DB.Get(t.Context(), node.RecordKey("lock")).Val()).Remembers()
+		})
+	}
 	return servers, client
 }
 

@@ -316,3 +316,36 @@ func TestLongLock_SourceLosesDataWhileCopied(t *testing.T) {
 		wantExclusive(t, l, rival, 5*time.Second)
 	})
 }
+
+func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
+	forgetting(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		l := acquire(t, c.Mutex("a", longTTL))
+		time.Sleep(time.Second)
+		c.lines[0].meddle(cut)
+		release(t, l)
+		w.rollingRestart(1)
+		c.lines[0].meddle(nil)
+		time.Sleep(time.Minute)
+		if holds(t, w.nodes[0], "a", l.Holder()) {
+			t.Fatal("setup: the release has not arrived")
+		}
+		w.rollingRestart(2)
+		wantAttempt(t, w.client().Mutex("a"), nil)
+	})
+}
+
+func TestLongLock_FailingSourceIsSkipped(t *testing.T) {
+	forgetting(t, 5, func(t *testing.T, w *world) {
+		c := w.client()
+		acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
+		time.Sleep(time.Second)
+		c.lines[0].meddle(only(node.List, deafen))
+		wipeAndRestart(w.nodes[1])
+		wantErr(t, tryUnrelated(t, c), nil)
+		time.Sleep(3 * time.Minute)
+		c.lines[0].meddle(cut)
+		c.lines[2].meddle(cut)
+		wantErr(t, tryUnrelated(t, c), nil)
+	})
+}

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,4 +57,36 @@ func TestSlowRound_LostGrantDoesNotCount(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
+	forgetting(t, 3, func(t *testing.T, w *world) {
+		const gap = 15 * time.Second
+		c, rival := w.slowClient(), w.client()
+		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(false)))
+		time.Sleep(time.Second)
+		pass, slow := delayedBy(0), delayedBy(gap)
+		for i, rounds := range [][]meddler{{pass, pass, slow}, {slow, pass, cut}, {cut, slow, pass}} {
+			var n atomic.Int32
+			c.lines[i].meddle(func(op *node.Op) fault {
+				switch op.Kind {
+				case node.Repair:
+					return slow(op)
+				case node.Extend:
+					if r := int(n.Add(1)); r <= len(rounds) {
+						return rounds[r-1](op)
+					}
+				}
+				return fault{}
+			})
+			time.AfterFunc(time.Duration(i)*gap+100*ms, func() {
+				wipeAndRestart(w.nodes[i])
+				_, _ = rival.Health(t.Context())
+			})
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
+		defer cancel()
+		_ = l.Extend(ctx, time.Hour) // either result is safe if the lease is exclusive
+		wantExclusive(t, l, rival, 10*time.Second)
+	})
 }

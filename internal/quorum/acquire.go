@@ -36,7 +36,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		res = c.settleToken(ctx, a.round, res, start)
 	}
 	var grants overlap
-	for r, began := a.round, start; res.Won() && !grants.confirmedBy(r, began); {
+	for r, began := a.round, start; res.Won() && !grants.confirmedBy(c, r, began); {
 		began = e.clock.Now()
 		r, res = c.verify(ctx)
 	}

@@ -134,7 +134,7 @@ func (x *Extension) repeatIfSlow() bool {
 	if x.confirmed || !x.latest.round.won() {
 		return false
 	}
-	if x.confirmed = x.grants.confirmedBy(x.latest.round, x.latest.start); !x.confirmed {
+	if x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start); !x.confirmed {
 		x.latest = x.claim.startExtension(x.ttl)
 	}
 	return !x.confirmed

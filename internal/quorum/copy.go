@@ -1,12 +1,19 @@
 package quorum
 
-import "github.com/redquorum/locks/internal/node"
+import (
+	"slices"
+
+	"github.com/redquorum/locks/internal/node"
+)
 
 // copyLongLocks copies the long locks of every other node that has replied to node dst, whose quarantine is unresolved.
-// It returns false if it could not finish, or if another client is already copying.
+// It returns false if it could not finish, or if another client is already copying. It skips a source that fails
+// if the others are enough witnesses.
 func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
+	stored := true
 	store := func(page *node.Page) bool {
-		return e.call(dst, &node.Op{Kind: node.Copy, Guard: e.guard, Seen: states[dst].Record, Page: page}).Verdict == node.Granted
+		stored = e.call(dst, &node.Op{Kind: node.Copy, Guard: e.guard, Seen: states[dst].Record, Page: page}).Verdict == node.Granted
+		return stored
 	}
 	var sources []int
 	for i, m := range states {
@@ -17,8 +24,13 @@ func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
 	if len(sources) > 0 && !store(&node.Page{}) {
 		return false
 	}
+	remaining := restartStates{nodes: slices.Clone(states)}
 	for _, src := range sources {
-		if !e.scanIndex(src, states[src].Record, store) {
+		if e.scanIndex(src, states[src].Record, store) {
+			continue
+		}
+		remaining.nodes[src] = nil
+		if witnesses, _ := remaining.witnesses(); !stored || witnesses < Size(len(states)) {
 			return false
 		}
 	}

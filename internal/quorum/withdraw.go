@@ -54,7 +54,7 @@ func (c *Claim) retract(rest time.Duration) *round {
 	withdrawals := make([]withdrawal, len(c.traces))
 	for i := range c.traces {
 		w := &withdrawals[i]
-		*w = withdrawal{claim: c, node: i, free: now.Add(rest), until: now.Add(c.longest)}
+		*w = withdrawal{claim: c, node: i, began: now, free: now.Add(rest), until: now.Add(c.longest)}
 		if _, skipped := r.calls[i].Vote(); !skipped {
 			w.round = r
 			r.ask(c.engine.nodes[i], i, c.releaseOp(i, plain), w)
@@ -125,6 +125,7 @@ type withdrawal struct {
 	claim *Claim
 	node  int
 	round *round    // counts the first answer; nil when the release is repeated
+	began time.Time // zero if it only removes a copy
 	free  time.Time // until then the locks stay, without the claim
 	until time.Time // then the claim has expired there
 	mute  bool      // the node has not answered the last release
@@ -148,6 +149,9 @@ func (w *withdrawal) Reply(c *node.Call) {
 		debts.answered()
 	}
 	w.mute = v.Fate != node.Done
+	if settled && c.Op.Long && !w.began.IsZero() && time.Since(w.began) > span {
+		w.releaseCopies()
+	}
 	switch {
 	case settled, w.last && v.Verdict == node.Unknown, e.over():
 		e.Leave()
@@ -156,6 +160,17 @@ func (w *withdrawal) Reply(c *node.Call) {
 	case !debts.add(w):
 		w.last = true
 		time.AfterFunc(retryPause, w.again)
+	}
+}
+
+// releaseCopies repeats the release on all other nodes. While it was delayed, one of them may have restarted and copied
+// the long lock from this node.
+func (w *withdrawal) releaseCopies() {
+	for i := range w.claim.traces {
+		if i != w.node {
+			w.claim.engine.add(1)
+			(&withdrawal{claim: w.claim, node: i, free: w.free, until: w.until}).again()
+		}
 	}
 }
 

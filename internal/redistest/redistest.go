@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,6 +53,8 @@ type Server struct {
 	argv []string // in front of the server's own arguments, such as ip netns exec
 	args []string
 	cmd  *exec.Cmd
+
+	frozen atomic.Bool
 }
 
 // Start starts n servers on free ports of the loopback interface, and waits until they are up. They end with the test.
@@ -117,6 +120,7 @@ func (s *Server) Kill() {
 		_ = s.cmd.Process.Kill()
 		_ = s.cmd.Wait()
 		s.cmd = nil
+		s.frozen.Store(false)
 	}
 }
 

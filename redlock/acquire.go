@@ -11,12 +11,12 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/waitq"
 )
 
 // acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
 func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
-	w := &waiter{call: t.begin(ctx, "Acquire")}
-	c := &w.call
+	c := t.begin(ctx, "Acquire")
 	if err := t.enter(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
@@ -32,15 +32,14 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 		waiting, cancel = context.WithTimeoutCause(ctx, t.config.wait, ErrWaitExpired)
 		defer cancel()
 	}
-	callers := 0
-	w.queue, callers = t.client.turns.join(t)
-	defer w.leave()
-	if callers > 1 {
-		c.waits(callers)
+	w, position := t.client.waiters.Join(t.request(), waitq.Backoff(t.config.retry))
+	defer w.Leave()
+	if position > 1 {
+		c.waits(position)
 	}
-	for attempt := 1; w.takeTurn(waiting); attempt++ {
-		lease, res, err := t.attempt(waiting, c, w)
-		w.queue.note(res)
+	for attempt := 1; w.TakeTurn(waiting); attempt++ {
+		lease, res, err := t.attempt(waiting, &c, w)
+		w.Record(res)
 		switch {
 		case lease != nil || err != nil:
 			return lease, err
@@ -50,12 +49,13 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 		case waitsForItself(ctx, res) && isStuck(ctx):
 			return nil, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		case attempt == t.config.retry.Attempts:
-			return nil, t.lost(w.queue.result(c.began), ErrAttemptsExhausted)
+			return nil, t.lost(w.Last(c.began), ErrAttemptsExhausted)
 		default:
-			w.wait(waiting, res, attempt)
+			c.waits(w.Refused(res))
+			w.Wait(waiting, res, attempt)
 		}
 	}
-	last := w.queue.result(c.began)
+	last := w.Last(c.began)
 	failure := t.gaveUp(ctx, waiting, last)
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) && (t.blockedBy(ctx) || waitsForItself(ctx, last)) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
@@ -151,7 +151,7 @@ func (t *target) excludes(l *Lease) bool {
 }
 
 // attemptOnce makes an attempt with a new holder id.
-func (t *target) attemptOnce(waiting context.Context, c *call, w *waiter) (*Lease, quorum.Result, error) {
+func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
 	if err != nil {
 		return nil, quorum.Result{}, t.fail(nil, err)
@@ -159,8 +159,7 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waiter) (*Leas
 	req := t.request()
 	req.Holder = node.Labelled(holder.String(), t.client.config.label)
 	if w != nil {
-		req.Ticket = w.begin(req.Holder)
-		req.Ranked = w.ticket.Settled && !w.scattered
+		w.Prepare(&req)
 	}
 	claim, res := t.client.engine.Acquire(waiting, req)
 	if claim == nil {
@@ -174,7 +173,8 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waiter) (*Leas
 	}
 	lease := newLease(c, req.Holder, claim, res)
 	if w != nil {
-		lease.position, w.inLine = c.position, false
+		lease.position = c.position
+		w.Acquired()
 	}
 	if !lease.enroll(c, res) { // the client was closed meanwhile
 		claim.Withdraw(0) // without a minimum hold, as nobody has held the lock

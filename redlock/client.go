@@ -11,6 +11,7 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/waitq"
 )
 
 // Client gives you locks on a fixed set of masters. It is safe for concurrent use. Create one when your process starts,
@@ -26,11 +27,12 @@ type Client struct {
 	agenda   agenda
 	pending  pendingWork
 	extender extender
-	turns    turns
-	hub      *hub
+	waiters  *waitq.Manager
 	journal  *journal
 	audience audience
 	health   *health
+
+	warnedNoPubSub atomic.Bool
 
 	shutdown atomic.Bool   // Shutdown was called
 	closed   chan struct{} // closed when Shutdown begins
@@ -65,7 +67,6 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 		agenda:  agenda{clock: clock},
 		pending: pendingWork{running: map[*Lease]struct{}{}},
 		closed:  make(chan struct{}),
-		turns:   turns{queues: map[turnKey]*queue{}},
 		ended:   make(chan struct{}),
 	}
 	serving, halt := context.WithCancel(context.Background())
@@ -73,7 +74,9 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 	for _, n := range nodes {
 		c.servers.Go(func() error { return n.Serve(serving) })
 	}
-	c.hub = newHub(c)
+	c.waiters = waitq.New(waitq.Config{
+		Engine: c.engine, Prefix: config.prefix, Rand: c.chance, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
+	})
 	c.health = newHealth(c, len(nodes))
 	c.engine.Watch(c.health.hear)
 	c.engine.Guard(config.guard, config.timeout())
@@ -93,6 +96,14 @@ func (c *Client) Nodes() []string {
 		names[i] = n.String()
 	}
 	return names
+}
+
+// warnNoPubSub logs once that a master cannot deliver wake-ups, unless the log already says that it is failing.
+func (c *Client) warnNoPubSub(master int, channel string, err error) {
+	if !c.health.isIll(master) && !c.warnedNoPubSub.Swap(true) {
+		c.journal.write(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
+			slog.String("node", c.health.name(master)), slog.String("channel", channel), slog.Any("error", err))
+	}
 }
 
 func (c *Client) isClosed() bool {

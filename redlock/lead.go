@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/waitq"
 )
 
 // Lead runs fn on one host of a fleet at a time: the leader. Call it on every host, with the same lock.
@@ -27,7 +28,7 @@ func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) err
 	if err := missing("lead", l, fn == nil); err != nil {
 		return err
 	}
-	retry := RetryPolicy{}.withDefaults()
+	retry := waitq.Backoff(RetryPolicy{}.withDefaults())
 	logged := false       // a fence failure was logged since fn last ran
 	for outages := 0; ; { // outages in a row
 		var returned error
@@ -45,9 +46,9 @@ func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) err
 			e.logRetry()
 			logged = true
 		}
-		outages = inARow(outages, errors.Is(err, ErrNoQuorum) || !isAny(err, ErrNotAcquired, ErrLeaseLost))
+		outages = waitq.Streak(outages, errors.Is(err, ErrNoQuorum) || !isAny(err, ErrNotAcquired, ErrLeaseLost))
 		select {
-		case <-time.After(retry.outageDelay(1+outages, rand.Int64N)):
+		case <-time.After(retry.OutageDelay(1+outages, rand.Int64N)):
 		case <-ctx.Done(): // then Do returns the error of ctx
 		}
 	}

@@ -3,12 +3,7 @@ package redlock
 import (
 	"fmt"
 	"math"
-	"slices"
 	"time"
-
-	"github.com/redquorum/locks/internal/drift"
-	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/quorum"
 )
 
 // RetryPolicy says how Acquire tries again while somebody else holds the lock. Fields that are 0 have their default.
@@ -55,64 +50,4 @@ func (p RetryPolicy) withDefaults() RetryPolicy {
 		p.MaxDelay = max(defaultMaxDelay, p.Delay)
 	}
 	return p
-}
-
-// delay is the pause after an attempt. The first attempt is number 1.
-func (p RetryPolicy) delay(attempt int, chance drift.Chance) time.Duration {
-	grown := min(float64(p.Delay)*math.Pow(p.Multiplier, float64(attempt-1)), float64(p.MaxDelay))
-	return time.Duration(grown) + chance.Below(2*p.Jitter+1) - p.Jitter
-}
-
-// outageDelay is the pause after a number of failures in a row without a quorum. It doubles each time.
-func (p RetryPolicy) outageDelay(failure int, chance drift.Chance) time.Duration {
-	p.Multiplier = max(p.Multiplier, 2)
-	return p.delay(failure, chance)
-}
-
-// shortSplits is how often in a row a split is followed by a short pause. By then one of the callers should have won.
-// Otherwise somebody has died while it had some of the masters.
-const shortSplits = 7
-
-// splitDelay is the pause after a split: several callers had some of the masters each, and nobody had a majority. split
-// counts the splits in a row. The caller with the oldest attempt tries again when the others have released what they
-// had, and the others wait longer. The random part doubles each time. So one caller gets ahead of the others, however
-// many there are, even if they do not know of each other.
-func splitDelay(split int, last quorum.Result, chance drift.Chance) time.Duration {
-	away := last.RoundTrip
-	if last.Younger {
-		away *= 2
-	}
-	return away + chance.Below(time.Millisecond<<min(split, shortSplits-1))
-}
-
-// freeIn is the time until a majority of the masters could be free: their holds have ended, and so have the
-// reservations of those ahead in line. It is negative if this is not known.
-func freeIn(res quorum.Result) time.Duration {
-	if res.Scattered {
-		return -1
-	}
-	var ends []time.Duration
-	free := 0
-	for _, v := range res.Votes {
-		switch {
-		case v.Verdict == node.Granted:
-			free++
-		case (v.Reason == node.Held || v.Reason == node.Ahead) && v.TTL >= 0:
-			ends = append(ends, v.TTL+time.Millisecond) // Redis deletes a key after its last millisecond
-		}
-	}
-	missing := quorum.Size(len(res.Votes)) - free
-	if missing < 1 || missing > len(ends) {
-		return -1
-	}
-	slices.Sort(ends)
-	return ends[missing-1]
-}
-
-// inARow adds 1 if it has happened again, and otherwise starts at 0.
-func inARow(count int, again bool) int {
-	if !again {
-		return 0
-	}
-	return count + 1
 }

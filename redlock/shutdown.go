@@ -54,7 +54,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	errs := giveUp(ctx, c.pending.appendRunning(c.agenda.close()))
 	c.drain(ctx)
 	errs = append(errs, c.pending.failedReleases()...)
-	c.hub.close()
+	c.waiters.Close()
 	c.halt()
 	errs = append(errs, c.servers.Wait())
 	c.part()

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/waitq"
 )
 
 // A try that keeps meeting new competitors retries beyond its deadline, within both of these limits.
@@ -44,7 +44,7 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
 			until = c.began.Add(maxContestedTimeouts * t.config.limit)
 		}
-		delay := min(tryDelay(attempt, res, t.client.chance), time.Until(until)-res.RoundTrip)
+		delay := min(waitq.TryDelay(attempt, res, t.client.chance), time.Until(until)-res.RoundTrip)
 		if delay <= 0 {
 			return nil, t.timedOut(res)
 		}
@@ -114,21 +114,10 @@ func (t *target) splitDeadline(began time.Time, first quorum.Result) time.Time {
 	return began.Add(t.config.limit)
 }
 
-// tryDelay is splitDelay for a try. Callers that got no vote back off exponentially, so that the few that did can find a
-// winner however many callers there are.
-func tryDelay(attempt int, res quorum.Result, chance drift.Chance) time.Duration {
-	delay := splitDelay(attempt, res, chance)
-	if res.Granted() > 0 {
-		return delay + chance.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)
-	}
-	backoff := res.RoundTrip << min(2*attempt, 6)
-	return delay + backoff + chance.Below(backoff+1)
-}
-
 // attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it
 // returns neither a lease nor an error. It repeats an attempt that failed on stale connections, or on masters that are
 // about to leave quarantine.
-func (t *target) attempt(waiting context.Context, c *call, w *waiter) (*Lease, quorum.Result, error) {
+func (t *target) attempt(waiting context.Context, c *call, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	lease, res, err := t.attemptOnce(waiting, c, w)
 	if t.client.engine.Reconnect(res) {
 		first := res

@@ -1,0 +1,89 @@
+package waitq
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// Backoff is a redlock.RetryPolicy with its defaults filled in.
+type Backoff struct {
+	Attempts   int
+	Delay      time.Duration
+	Jitter     time.Duration
+	Multiplier float64
+	MaxDelay   time.Duration
+}
+
+// delay returns the delay after an attempt, counted from 1.
+func (b Backoff) delay(attempt int, rand drift.Chance) time.Duration {
+	grown := min(float64(b.Delay)*math.Pow(b.Multiplier, float64(attempt-1)), float64(b.MaxDelay))
+	return time.Duration(grown) + rand.Below(2*b.Jitter+1) - b.Jitter
+}
+
+// OutageDelay returns the delay after that many consecutive attempts without a quorum. It at least doubles each time.
+func (b Backoff) OutageDelay(failures int, rand drift.Chance) time.Duration {
+	b.Multiplier = max(b.Multiplier, 2)
+	return b.delay(failures, rand)
+}
+
+// maxQuickRetries is how many consecutive split votes a waiter retries quickly. If none has a winner, a competitor has
+// probably died with some of the votes.
+const maxQuickRetries = 7
+
+// splitDelay returns the delay after that many consecutive split votes. The oldest attempt retries as soon as the others
+// have rolled back, and these wait twice as long. The jitter doubles each time.
+func splitDelay(splits int, last quorum.Result, rand drift.Chance) time.Duration {
+	delay := last.RoundTrip
+	if last.Younger {
+		delay *= 2
+	}
+	return delay + rand.Below(time.Millisecond<<min(splits, maxQuickRetries-1))
+}
+
+// TryDelay is splitDelay for a try. Callers that got no vote back off exponentially, so that the few that did can find a
+// winner however many callers there are.
+func TryDelay(attempt int, res quorum.Result, rand drift.Chance) time.Duration {
+	delay := splitDelay(attempt, res, rand)
+	if res.Granted() > 0 {
+		return delay + rand.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)
+	}
+	backoff := res.RoundTrip << min(2*attempt, 6)
+	return delay + backoff + rand.Below(backoff+1)
+}
+
+// freeIn is the time until a majority of the masters could be free: their holds have ended, and so have the
+// reservations of those ahead in line. It is negative if this is not known.
+func freeIn(res quorum.Result) time.Duration {
+	if res.Scattered {
+		return -1
+	}
+	var ends []time.Duration
+	free := 0
+	for _, v := range res.Votes {
+		switch {
+		case v.Verdict == node.Granted:
+			free++
+		case (v.Reason == node.Held || v.Reason == node.Ahead) && v.TTL >= 0:
+			ends = append(ends, v.TTL+time.Millisecond) // Redis deletes a key after its last millisecond
+		}
+	}
+	missing := quorum.Size(len(res.Votes)) - free
+	if missing < 1 || missing > len(ends) {
+		return -1
+	}
+	slices.Sort(ends)
+	return ends[missing-1]
+}
+
+// Streak counts consecutive occurrences: it returns count+1 if again is true, and 0 otherwise.
+func Streak(count int, again bool) int {
+	if !again {
+		return 0
+	}
+	return count + 1
+}

@@ -1,0 +1,118 @@
+package waitq
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// localQueues serializes the callers of one client that wait for the same lock, so that only one of them at a time has
+// a ticket on the masters. It does not apply to FIFO locks, where every caller needs its own position, or to callers
+// with a limited number of attempts.
+type localQueues struct {
+	mu     sync.Mutex
+	queues map[localKey]*localQueue
+}
+
+// localKey is equal for callers that take turns. It includes the TTL, because masters that are too slow for a short one
+// must not fail callers with a longer one.
+type localKey struct {
+	lock    lockID
+	ttl     time.Duration
+	backoff Backoff
+}
+
+// localQueue has the callers for one lock. They share the results of their attempts.
+type localQueue struct {
+	key     localKey
+	callers int           // guarded by localQueues.mu
+	turn    chan struct{} // full while one of them has the turn
+
+	mu      sync.Mutex
+	last    quorum.Result // the last result that was not interrupted, if there is one
+	taken   quorum.Result // the last result that showed a holder or a waiter ahead
+	takenAt time.Time
+}
+
+func newLocalQueue(key localKey) *localQueue {
+	return &localQueue{key: key, turn: make(chan struct{}, 1), last: quorum.Result{Interrupted: true}}
+}
+
+// join adds a caller, and returns its queue and the number of callers in it.
+func (l *localQueues) join(req quorum.Request, backoff Backoff) (q *localQueue, callers int) {
+	if req.Fair || backoff.Attempts > 0 {
+		return newLocalQueue(localKey{}), 1
+	}
+	key := localKey{idOf(req), req.TTL, backoff}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q = l.queues[key]
+	if q == nil {
+		q = newLocalQueue(key)
+		l.queues[key] = q
+	}
+	q.callers++
+	return q, q.callers
+}
+
+func (l *localQueues) leave(q *localQueue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q.callers--
+	if q.callers == 0 {
+		delete(l.queues, q.key)
+	}
+}
+
+// TakeTurn blocks until the waiter may make an attempt. It returns false if ctx has ended or the client is closed.
+func (w *Waiter) TakeTurn(ctx context.Context) bool {
+	closed := w.manager.config.Closed
+	if !w.hasTurn {
+		select {
+		case w.local.turn <- struct{}{}:
+			w.hasTurn = true
+		case <-ctx.Done():
+		case <-closed:
+		}
+	}
+	select {
+	case <-closed:
+		return false
+	default:
+		return ctx.Err() == nil
+	}
+}
+
+func (w *Waiter) passTurn() {
+	if w.hasTurn {
+		<-w.local.turn
+		w.hasTurn = false
+	}
+}
+
+// Record stores the result of an attempt for [Waiter.Last].
+func (w *Waiter) Record(res quorum.Result) {
+	q := w.local
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !res.Interrupted || q.last.Interrupted {
+		q.last = res
+	}
+	if !res.Unreachable() && !res.Late && !res.Split() {
+		q.taken, q.takenAt = res, time.Now()
+	}
+}
+
+// Last returns the result to report for a wait that began at since. Another caller may have made that attempt. Votes
+// often split during a hand-off, so a split does not override evidence that the lock was taken during the wait.
+func (w *Waiter) Last(since time.Time) quorum.Result {
+	q := w.local
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.last.Split() && !q.takenAt.Before(since) {
+		return q.taken
+	}
+	return q.last
+}

@@ -1,0 +1,160 @@
+package waitq
+
+import (
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// idleTimeout is how long subscriptions outlast the last waiter, as the next one may come soon.
+const idleTimeout = time.Second
+
+// notifier routes the masters' wake-ups to waiters. It has one subscription per master, whatever the number of waiters
+// and locks.
+type notifier struct {
+	config  Config
+	channel string
+
+	mu            sync.Mutex                // acquired before wakeup.mu
+	waiters       map[string]*wakeup        // by waiter id
+	departed      map[string]quorum.Request // waiters whose tickets may not have expired yet, by id
+	subscriptions []*subscription           // by master; nil while idle
+	idle          *time.Timer               // runs while there are subscriptions but no waiters
+	closed        bool
+}
+
+type subscription struct {
+	stop   func()
+	active bool
+}
+
+func newNotifier(config Config) *notifier {
+	channel := "redlock:calls:" + uuid.NewString()
+	if config.Prefix != "" {
+		channel = config.Prefix + ":" + channel
+	}
+	return &notifier{config: config, channel: channel, waiters: map[string]*wakeup{}, departed: map[string]quorum.Request{}}
+}
+
+// isSubscribed reports whether there are subscriptions, active or not.
+func (n *notifier) isSubscribed() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.subscriptions != nil
+}
+
+// hasPubSubQuorum reports whether a majority of the masters can deliver wake-ups.
+func (n *notifier) hasPubSubQuorum() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	active := 0
+	for _, s := range n.subscriptions {
+		if s.active {
+			active++
+		}
+	}
+	return active >= quorum.Size(len(n.config.Engine.Nodes()))
+}
+
+// add routes the messages for a waiter to w. If a subscription was active already, it may have missed one.
+func (n *notifier) add(id string, w *wakeup) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return
+	}
+	n.waiters[id] = w
+	if n.idle != nil {
+		n.idle.Stop()
+		n.idle = nil
+	}
+	if n.subscriptions == nil {
+		n.subscribe()
+	}
+	for _, s := range n.subscriptions {
+		if s.active {
+			w.schedulePoll()
+		}
+	}
+}
+
+// subscribe subscribes on every master. The caller holds mu.
+func (n *notifier) subscribe() {
+	for i, master := range n.config.Engine.Nodes() {
+		s := &subscription{}
+		s.stop = master.Listen(n.channel, func(id string) { n.onMessage(i, id) }, func(err error) { n.onSubscriptionState(s, i, err) })
+		n.subscriptions = append(n.subscriptions, s)
+	}
+}
+
+// onMessage delivers a wake-up. If the waiter has left, the master still has its ticket, and removing it wakes the next.
+func (n *notifier) onMessage(master int, id string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if w := n.waiters[id]; w != nil {
+		w.onMessage(master)
+	} else if req, known := n.departed[id]; known {
+		n.config.Engine.LeaveLineAt(master, req)
+	}
+}
+
+func (n *notifier) onSubscriptionState(s *subscription, master int, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if s.active = err == nil; !s.active {
+		n.config.OnSubscribeError(master, n.channel, err)
+		return
+	}
+	for _, w := range n.waiters {
+		w.schedulePoll()
+	}
+}
+
+// remove removes the waiter of req.Ticket.
+func (n *notifier) remove(req quorum.Request) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	id := req.Ticket.Waiter
+	delete(n.waiters, id)
+	if !n.closed {
+		n.departed[id] = req
+		time.AfterFunc(node.BeatTTL, func() {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			delete(n.departed, id)
+		})
+	}
+	if len(n.waiters) == 0 && n.subscriptions != nil && n.idle == nil {
+		n.idle = time.AfterFunc(idleTimeout, n.closeIfIdle)
+	}
+}
+
+// closeIfIdle unsubscribes when no waiters remain.
+func (n *notifier) closeIfIdle() {
+	n.mu.Lock()
+	if len(n.waiters) > 0 {
+		n.mu.Unlock()
+		return
+	}
+	subscriptions := n.subscriptions
+	n.subscriptions, n.idle = nil, nil
+	n.mu.Unlock()
+	for _, s := range subscriptions { // without mu, as stop waits for onMessage
+		s.stop()
+	}
+}
+
+func (n *notifier) close() {
+	n.mu.Lock()
+	n.closed = true
+	clear(n.waiters)
+	if n.idle != nil {
+		n.idle.Stop()
+	}
+	n.mu.Unlock()
+	n.closeIfIdle()
+}

@@ -1,0 +1,91 @@
+package waitq
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// isUnsettled reports whether the lock is FIFO, but a majority has yet to store the ticket's number.
+func (w *Waiter) isUnsettled() bool { return w.ticket.Fair && !w.ticket.Settled }
+
+// settleTicket gives an unsettled ticket a number above all that a majority knows, and stores it on a majority, so that
+// later callers queue behind it (I8). It reports whether it found the lock free.
+func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
+	if !w.isUnsettled() {
+		return false
+	}
+	ticket := w.ticket
+	if !quorum.Most(w.numbered) {
+		ticket.Number = 0 // first collect the proposals of the other masters
+		w.storeTicket(ctx, ticket)
+		ticket.Number = w.ticket.Number
+	}
+	ticket.Settled = true
+	res := w.storeTicket(ctx, ticket)
+	w.ticket.Settled = res.Won()
+	return isFree(res)
+}
+
+// heartbeat renews the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which would
+// only block the masters that it reaches. The waiter keeps its number.
+func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
+	res := w.storeTicket(ctx, w.ticket)
+	if w.outages = Streak(w.outages, res.Unreachable()); w.outages > 0 && ctx.Err() == nil {
+		w.dequeue()
+	}
+	return isFree(res)
+}
+
+func (w *Waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
+	w.renewed = time.Now()
+	res := w.manager.config.Engine.JoinLine(ctx, w.request(ticket))
+	w.updateTicket(res.Votes)
+	return res
+}
+
+// updateTicket takes the ticket's number and its median position from votes.
+func (w *Waiter) updateTicket(votes []node.Vote) {
+	var positions []int
+	for i, v := range votes {
+		if v.Ticket == 0 {
+			continue
+		}
+		w.numbered[i] = true
+		if !w.ticket.Settled {
+			w.ticket.Number = max(w.ticket.Number, v.Ticket)
+		}
+		positions = append(positions, v.Position)
+	}
+	if len(positions) > 0 {
+		slices.Sort(positions)
+		w.position = positions[len(positions)/2]
+	}
+}
+
+// dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
+func (w *Waiter) dequeue() {
+	w.manager.config.Engine.LeaveLine(w.request(w.ticket))
+	w.enqueued = false
+	w.passTurn()
+}
+
+func (w *Waiter) request(ticket node.Ticket) quorum.Request {
+	req := w.req
+	req.Ticket = &ticket
+	return req
+}
+
+// isFree reports whether a majority would grant an attempt now.
+func isFree(res quorum.Result) bool {
+	n := 0
+	for _, v := range res.Votes {
+		if v.Free {
+			n++
+		}
+	}
+	return n >= quorum.Size(len(res.Votes))
+}

@@ -1,0 +1,65 @@
+// Package waitq decides when a blocked Acquire tries again.
+//
+// A refused attempt leaves a ticket in the lock's wait queue on every master, and a release wakes the next waiter by
+// pub/sub. Wake-ups are only hints: waiters also poll, so a lost message costs time but never the lock. See "Waiting" in
+// docs/algorithm.md.
+package waitq
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// Config connects a Manager to its client.
+type Config struct {
+	Engine *quorum.Engine
+	Prefix string // of keys and channels
+	Rand   drift.Chance
+	Closed <-chan struct{} // ends all waits
+
+	// OnSubscribeError is called when a master cannot deliver wake-ups. It must not block.
+	OnSubscribeError func(master int, channel string, err error)
+}
+
+// Manager coordinates the waiters of one client. It is safe for concurrent use.
+type Manager struct {
+	config   Config
+	notifier *notifier
+	local    localQueues
+}
+
+// New returns a Manager. It does no I/O until a waiter is refused.
+func New(config Config) *Manager {
+	return &Manager{config: config, notifier: newNotifier(config), local: localQueues{queues: map[localKey]*localQueue{}}}
+}
+
+// Join returns a waiter for req, and its position among the callers of this client that it takes turns with, from 1.
+// The caller must call [Waiter.Leave].
+func (m *Manager) Join(req quorum.Request, backoff Backoff) (w *Waiter, position int) {
+	w = &Waiter{manager: m, req: req, backoff: backoff}
+	w.local, position = m.local.join(req, backoff)
+	return w, position
+}
+
+// Close ends the subscriptions. Call it after the last waiter has left.
+func (m *Manager) Close() { m.notifier.close() }
+
+// lockID identifies a lock, or one side of a read-write lock.
+type lockID struct {
+	primitive node.Primitive
+	permits   int
+	key       string // of the first name
+	more      string // the other keys of a group, quoted
+}
+
+func idOf(req quorum.Request) lockID {
+	var more strings.Builder
+	for _, k := range req.Keys[1:] {
+		more.WriteString(strconv.Quote(k.Lock))
+	}
+	return lockID{req.Primitive, req.Permits, req.Keys[0].Lock, more.String()}
+}

@@ -1,0 +1,82 @@
+package waitq
+
+import (
+	"sync"
+	"time"
+
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// coalesceDelay is how long a wakeup waits for the other masters after the first one's event.
+const coalesceDelay = 5 * time.Millisecond
+
+// wakeup coalesces the events of all masters into signals for one waiter.
+type wakeup struct {
+	woken chan struct{} // the lock is probably free
+	poll  chan struct{} // a message may have been missed
+
+	mu                   sync.Mutex
+	wokenBy              []bool // by master, since the last reset
+	wakeTimer, pollTimer *time.Timer
+}
+
+func newWakeup(masters int) *wakeup {
+	return &wakeup{woken: make(chan struct{}, 1), poll: make(chan struct{}, 1), wokenBy: make([]bool, masters)}
+}
+
+// onMessage signals woken once a majority has sent a message, or shortly after the first.
+func (w *wakeup) onMessage(master int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wokenBy[master] = true
+	switch {
+	case quorum.Most(w.wokenBy):
+		signal(w.woken)
+	case w.wakeTimer == nil:
+		w.wakeTimer = time.AfterFunc(coalesceDelay, func() { signal(w.woken) })
+	}
+}
+
+// schedulePoll signals poll shortly.
+func (w *wakeup) schedulePoll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.pollTimer != nil {
+		return
+	}
+	w.pollTimer = time.AfterFunc(coalesceDelay, func() {
+		w.mu.Lock()
+		w.pollTimer = nil
+		w.mu.Unlock()
+		signal(w.poll)
+	})
+}
+
+// reset discards all events so far. It does nothing if w is nil.
+func (w *wakeup) reset() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, timer := range []*time.Timer{w.wakeTimer, w.pollTimer} {
+		if timer != nil {
+			timer.Stop()
+		}
+	}
+	w.wakeTimer, w.pollTimer = nil, nil
+	clear(w.wokenBy)
+	for _, c := range []chan struct{}{w.woken, w.poll} {
+		select {
+		case <-c:
+		default:
+		}
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

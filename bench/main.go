@@ -44,6 +44,9 @@ func bench(ctx context.Context, args []string) error {
 
 // run measures everything. With -check, it also checks the results.
 func (p *plan) run(ctx context.Context, out io.Writer) error {
+	if p.waiters > 0 {
+		return drainQueues(ctx, out, p.waiters)
+	}
 	results, err := p.execute(ctx, out)
 	if err != nil {
 		return err
@@ -65,7 +68,7 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out)); err != nil || !p.check {
+	if err := errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3)); err != nil || !p.check {
 		return err
 	}
 	return check(out, slices.Concat(results.demands(), demandsOf(contended), []demand{
@@ -82,6 +85,7 @@ type plan struct {
 	reps     int
 	check    bool
 	plot     string
+	waiters  int
 }
 
 func parse(args []string) (*plan, error) {
@@ -93,6 +97,7 @@ func parse(args []string) (*plan, error) {
 	flags.IntVar(&p.reps, "reps", 3, "number of repetitions; the table has their medians")
 	flags.BoolVar(&p.check, "check", false, "exit with 1 if redlock is too slow, compared with the fastest of the others")
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
+	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
 	_ = flags.Parse(args) // ends the program if it fails
 	if err := p.problem(flags.Args()); err != nil {
 		return nil, err

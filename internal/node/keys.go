@@ -32,6 +32,7 @@ type Keys struct {
 	Slots, Until    string // of a semaphore: who has which slot, and until when
 	Readers, Writer string // the readers with the end of each, and the writer
 
+	Issued string // numbers that shared holders were given recently: see issued.lua
 	Copies string // long locks that the node may have lost: see copies.lua
 
 	tag string
@@ -60,10 +61,12 @@ func (k Keys) For(p Primitive) Keys {
 	switch p {
 	case Semaphore:
 		k.derive(fence, derived{&k.Line, "semaphore:line"}, derived{&k.Seats, "semaphore:seats"},
-			derived{&k.Slots, "semaphore:slots"}, derived{&k.Until, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"})
+			derived{&k.Slots, "semaphore:slots"}, derived{&k.Until, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"},
+			derived{&k.Issued, "semaphore:issued"})
 	case Reader, Writer:
 		k.derive(fence, derived{&k.Line, "rw:line"}, derived{&k.Seats, "rw:seats"},
-			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"}, derived{&k.Copies, "rw:copies"})
+			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"}, derived{&k.Copies, "rw:copies"},
+			derived{&k.Issued, "rw:issued"})
 	default:
 		k.derive(fence, derived{&k.Line, "mutex:line"}, derived{&k.Seats, "mutex:seats"}, derived{&k.Next, "mutex:next"},
 			derived{&k.Copies, "mutex:copies"})

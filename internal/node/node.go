@@ -42,6 +42,7 @@ const (
 	Release                 // delete the lock if it is still held, or leave it for the rest of its minimum hold; wake waiters
 	Verify                  // tell whether the lock is held
 	Join                    // store a ticket, or its heartbeat
+	Renew                   // store many settled tickets, or their heartbeats
 	Leave                   // remove a ticket; if it was its turn, wake the next
 	Inspect                 // tell who holds the lock and how many wait
 	Check                   // tell what the node remembers; not about one lock
@@ -60,7 +61,7 @@ func (k Kind) String() string {
 
 var verbs = [...]string{
 	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
-	Join: "join", Leave: "leave", Inspect: "inspect", Check: "check", Probe: "probe", List: "list", Copy: "copy",
+	Join: "join", Renew: "renew", Leave: "leave", Inspect: "inspect", Check: "check", Probe: "probe", List: "list", Copy: "copy",
 }
 
 // Primitive is a kind of lock.
@@ -119,16 +120,18 @@ type Op struct {
 	Keys      []Keys // of the names: at least one, sorted, each once. All are locked or none. Only a Mutex has several
 
 	// Permits and Slot are for a Semaphore: how many slots there are for this holder, and which one is meant. An
-	// Acquire gets this slot or the next free one. With slot -1, it gets the slot of its ticket's rank in line. With
+	// Acquire gets this slot or the next free one. With Ranked and few free slots, it gets that of its rank in line. With
 	// Exact, it gets this slot or none, and is moved if it has another one. A Release of slot -1 is for any slot.
 	Permits int
 	Slot    int
 	Exact   bool
+	Ranked  bool
 
 	// Ticket is that of the waiter, or nil. A node that refuses an Acquire keeps it, and a node that grants one removes
 	// it. A Release brings it back where it frees the lock, as the waiter goes on waiting.
-	Ticket *Ticket
-	Fair   bool // an Acquire without a ticket: grant it only if nobody waits
+	Ticket  *Ticket
+	Tickets []*Ticket // Renew: of one client, by rising number
+	Fair    bool      // an Acquire without a ticket: grant it only if nobody waits
 
 	Holder string        // the id of the attempt, which nodes only compare
 	TTL    time.Duration // Acquire, Extend, Repair: how long the lock lives on the node, in whole milliseconds. Check: see Seen

@@ -13,18 +13,19 @@ import (
 // is final, and the waiter's ticket is removed from every node. If it loses, there is no claim: the engine withdraws
 // all that the attempt has left or may have left. Only the ticket stays on the nodes that were asked.
 func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
-	if !e.coming.enter(ctx) {
+	share, ok := e.coming.enter(ctx, &req)
+	if !ok {
 		return nil, e.unasked()
 	}
-	defer e.coming.leave()
+	defer e.coming.leave(share)
+	if req.OnAdmit != nil {
+		req.OnAdmit()
+	}
 	c := &Claim{engine: e, req: req, primitive: req.Primitive, longest: req.TTL, traces: make([]trace, len(e.nodes))}
 	start := e.clock.Now() // before the first message (I4)
 	op := c.acquireOp(start)
 	if req.Primitive == node.Semaphore {
-		op.Slot, c.slot = -1, -1
-		if !req.Ranked {
-			op.Slot = int(e.chance(int64(req.Permits)))
-		}
+		op.Slot, op.Ranked, c.slot = int(e.chance(int64(req.Permits))), req.Ranked, -1
 	}
 	a := c.put(op)
 	res := a.wait(ctx, req.Limit)
@@ -199,71 +200,4 @@ func nextOffer(r *round, tried []int) (slot, nodes int) {
 		}
 	}
 	return slot, nodes
-}
-
-// raises limits how often an acquire raises its token. It has to do so again only if somebody else has drawn a number
-// in the meantime, so a few times are enough even under load. If not, a node does not keep what it is told.
-const raises = 32
-
-// settleToken makes the highest number that a node has granted the token. The token is final when it is in the counters
-// of a majority (I3). If a majority has granted this very number, it is final at once. Otherwise the other counters are
-// raised to it while the lock is held there. If somebody else has already brought a counter to the token or above it,
-// this node does not count, as two holders would get the same token. Then a higher token is tried.
-func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
-	e := c.engine
-	token, agreed := highestNumber(acquired)
-	if Most(agreed) {
-		c.token = token
-		return res
-	}
-	for attempt := 1; ; attempt++ {
-		c.token = token
-		r := e.put(c.op(node.Raise, 0), agreed)
-		res = r.wait(ctx, c.req.Limit)
-		if res.Won() {
-			return res
-		}
-		r.drop()
-		counter, others := highestBid(res.Votes)
-		if counter == 0 || attempt == raises || e.validity(c.req.TTL, start) <= 0 {
-			return res
-		}
-		// Two holders could outbid each other for ever. So leave a gap, and wait a little.
-		token, agreed = counter+1+e.chance(8*int64(others+1)), nil
-		select {
-		case <-time.After(e.chance.Below(time.Millisecond)):
-		case <-ctx.Done():
-			res.Interrupted = true
-			return res
-		}
-	}
-}
-
-// highestNumber returns the highest number that a node has granted, and which nodes have granted it.
-func highestNumber(acquired *round) (number int64, nodes []bool) {
-	nodes = make([]bool, len(acquired.calls))
-	for i := range acquired.calls {
-		v, ok := acquired.calls[i].Vote()
-		switch {
-		case !ok || v.Verdict != node.Granted || v.Number < number:
-		case v.Number > number:
-			clear(nodes)
-			number = v.Number
-			fallthrough
-		default:
-			nodes[i] = true
-		}
-	}
-	return number, nodes
-}
-
-// highestBid returns the highest counter that was the reason to refuse a raise, or 0 if there was none. It also returns
-// how many other holders these nodes know.
-func highestBid(votes []node.Vote) (counter int64, others int32) {
-	for _, v := range votes {
-		if v.Reason == node.Outbid {
-			counter, others = max(counter, v.Number), max(others, v.Holders)
-		}
-	}
-	return counter, others
 }

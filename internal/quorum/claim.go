@@ -23,6 +23,7 @@ type Request struct {
 	Ticket    *node.Ticket  // of the waiter, if the caller waits
 	Fair      bool          // without a ticket: do not pass anybody who waits
 	Ranked    bool          // of a semaphore: ask for the slot of the ticket's rank in line, not for a random one
+	OnAdmit   func()        // if set, Acquire calls it after waiting for the in-flight limit, before it sends anything
 }
 
 // Claim is what one holder has, or may have, on the nodes. It begins with the first message and ends when the last

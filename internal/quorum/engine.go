@@ -13,11 +13,11 @@ import (
 // Engine runs rounds on a fixed set of nodes. Its methods are safe for concurrent use.
 type Engine struct {
 	nodes  []node.Node
-	debts  []debts // by node
-	coming gate    // for acquires
-	going  gate    // for releases, so that they do not wait behind acquires
-	lining gate    // for heartbeats of waiters
-	exits  []gate  // by node: for removals of tickets
+	debts  []debts    // by node
+	coming *admission // for acquires
+	going  gate       // for releases, so that they do not wait behind acquires
+	lining *admission // for heartbeats of waiters
+	exits  []gate     // by node: for removals of tickets
 	clock  drift.Clock
 	chance drift.Chance
 	factor float64
@@ -42,7 +42,7 @@ func New(nodes []node.Node, clock drift.Clock, factor float64) *Engine {
 	draining := make(chan struct{})
 	e := &Engine{
 		nodes: nodes, clock: clock, chance: drift.ChanceOf(clock), factor: factor, debts: make([]debts, len(nodes)), busy: 1,
-		coming: newGate(draining), going: newGate(draining), lining: newGate(draining), draining: draining, drained: make(chan struct{}),
+		coming: newAdmission(draining), going: newGate(draining), lining: newAdmission(draining), draining: draining, drained: make(chan struct{}),
 		unresponsive: make([]atomic.Bool, len(nodes)),
 	}
 	for range nodes {

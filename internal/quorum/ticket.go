@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"slices"
 
 	"github.com/redquorum/locks/internal/node"
 )
@@ -9,14 +10,35 @@ import (
 // JoinLine stores the request's ticket, or its heartbeat, on every node. It returns the answers when a majority has
 // accepted it, or no longer can. Nodes that have not answered by then are unknown.
 func (e *Engine) JoinLine(ctx context.Context, req Request) Result {
-	if !e.lining.enter(ctx) {
+	share, ok := e.lining.enter(ctx, &req)
+	if !ok {
 		return e.unasked()
 	}
-	defer e.lining.leave()
+	defer e.lining.leave(share)
 	r := e.put(&node.Op{Kind: node.Join, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
 	res := r.wait(ctx, req.Limit)
 	res.Votes = r.votes(ErrNotAwaited)
 	return res
+}
+
+// maxRenewals is how many tickets one script renews, which keeps it below a millisecond.
+const maxRenewals = 500
+
+// RenewTickets sends heartbeats for one or more settled tickets, which must be sorted by number. It does not block. wait
+// gives each script its own timeout, and returns the result of the first that fails, or of the last.
+func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() Result) {
+	var rounds []*round
+	for batch := range slices.Chunk(tickets, max(1, maxRenewals/len(req.Keys))) {
+		rounds = append(rounds, e.put(&node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}, nil))
+	}
+	return func() (res Result) {
+		for _, r := range rounds {
+			if res = r.wait(context.Background(), req.Limit); !res.Won() {
+				break
+			}
+		}
+		return res
+	}
 }
 
 // LeaveLine removes the request's ticket from every node. It does not wait.

@@ -42,6 +42,7 @@ func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
 
 func (w *Waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
 	w.renewed = time.Now()
+	discard(w.wakeup.poll) // this is a poll
 	res := w.manager.config.Engine.JoinLine(ctx, w.request(ticket))
 	w.updateTicket(res.Votes)
 	return res
@@ -68,6 +69,7 @@ func (w *Waiter) updateTicket(votes []node.Vote) {
 
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *Waiter) dequeue() {
+	w.leaveBacklog() // first, so that no renewal restores the ticket
 	w.manager.config.Engine.LeaveLine(w.request(w.ticket))
 	w.enqueued = false
 	w.passTurn()

@@ -25,7 +25,8 @@ type Waiter struct {
 	backoff Backoff
 	local   *localQueue
 	hasTurn bool
-	wakeup  *wakeup // nil until it is registered with the notifier
+	wakeup  *wakeup       // nil until it is registered with the notifier
+	entry   *backlogEntry // nil unless it is in a backlog
 
 	ticket   node.Ticket
 	enqueued bool      // masters may have the ticket
@@ -33,7 +34,8 @@ type Waiter struct {
 	position int       // in the wait queue, from 1; 0: unknown
 	renewed  time.Time // when the last attempt or heartbeat was sent
 
-	outages, splits int  // consecutive attempts without a quorum, and with a split vote
+	outages, splits int // consecutive attempts without a quorum, and with a split vote
+	wasWoken        bool
 	scattered       bool // the last attempt found no slot of a semaphore with a majority
 }
 
@@ -57,6 +59,9 @@ func (w *Waiter) Prepare(req *quorum.Request) {
 		ticket.Number = 0
 	}
 	req.Ticket, req.Ranked = &ticket, ticket.Settled && !w.scattered
+	if e, backlogs := w.entry, &w.manager.backlogs; e != nil {
+		req.OnAdmit = func() { backlogs.unpark(e) } // not earlier, or the ticket could expire at the in-flight limit
+	}
 }
 
 func (w *Waiter) register() {
@@ -124,22 +129,58 @@ const (
 
 // sleep blocks until the next event. The timer fires at retryAt, or when a heartbeat is due.
 func (w *Waiter) sleep(ctx context.Context, retryAt time.Time) event {
-	d := time.Until(retryAt)
-	if w.enqueued {
-		d = min(d, heartbeatInterval-time.Since(w.renewed))
+	var timer <-chan time.Time
+	var promoted <-chan time.Duration
+	poll := w.wakeup.poll
+	switch {
+	case !w.enqueued:
+		timer = time.After(time.Until(retryAt))
+	case w.park():
+		poll, promoted = nil, w.entry.promoted
+	default:
+		timer = time.After(min(time.Until(retryAt), heartbeatInterval-time.Since(w.renewed)))
 	}
-	poll, timer := w.wakeup.poll, time.After(d)
-	select {
-	case <-w.wakeup.woken:
-		return woken
-	case <-poll:
-		return pollRequested
-	case <-timer:
-		return timerFired
-	case <-ctx.Done():
-	case <-w.manager.config.Closed:
+	for {
+		select {
+		case <-w.wakeup.woken:
+			w.wasWoken = true
+			return woken
+		case <-poll:
+			return pollRequested
+		case <-timer:
+			return timerFired
+		case delay := <-promoted:
+			promoted, timer = nil, time.After(delay)
+		case <-ctx.Done():
+			return canceled
+		case <-w.manager.config.Closed:
+			return canceled
+		}
 	}
-	return canceled
+}
+
+// park reports whether the waiter can stop polling, because enough others of this client are ahead of it. One that
+// counts its attempts or has met a split vote needs its timer.
+func (w *Waiter) park() bool {
+	if !w.ticket.Settled || w.backoff.Attempts > 0 {
+		return false
+	}
+	if w.entry == nil {
+		w.entry = w.manager.backlogs.add(w.req, w.ticket)
+	}
+	return w.splits == 0 && w.manager.backlogs.park(w.entry)
+}
+
+func (w *Waiter) leaveBacklog() {
+	if w.entry == nil {
+		return
+	}
+	var pollDelay time.Duration
+	if w.wasWoken { // the next waiter's wake-up will probably come first and save the poll
+		pollDelay = pollInterval
+	}
+	w.manager.backlogs.remove(w.entry, pollDelay)
+	w.entry = nil
 }
 
 // retryDelay returns the delay before the next attempt if no wake-up arrives.
@@ -179,6 +220,7 @@ func (w *Waiter) Leave() {
 		w.wakeup.reset()
 		w.manager.notifier.remove(w.request(w.ticket))
 	}
+	w.leaveBacklog()
 	w.passTurn()
 	w.manager.local.leave(w.local)
 }

@@ -30,11 +30,17 @@ type Manager struct {
 	config   Config
 	notifier *notifier
 	local    localQueues
+	backlogs backlogs
 }
 
 // New returns a Manager. It does no I/O until a waiter is refused.
 func New(config Config) *Manager {
-	return &Manager{config: config, notifier: newNotifier(config), local: localQueues{queues: map[localKey]*localQueue{}}}
+	return &Manager{
+		config:   config,
+		notifier: newNotifier(config),
+		local:    localQueues{queues: map[localKey]*localQueue{}},
+		backlogs: backlogs{engine: config.Engine, locks: map[lockID]*backlog{}},
+	}
 }
 
 // Join returns a waiter for req, and its position among the callers of this client that it takes turns with, from 1.

@@ -66,11 +66,14 @@ func (w *wakeup) reset() {
 	}
 	w.wakeTimer, w.pollTimer = nil, nil
 	clear(w.wokenBy)
-	for _, c := range []chan struct{}{w.woken, w.poll} {
-		select {
-		case <-c:
-		default:
-		}
+	discard(w.woken)
+	discard(w.poll)
+}
+
+func discard(c <-chan struct{}) {
+	select {
+	case <-c:
+	default:
 	}
 }
 

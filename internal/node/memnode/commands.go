@@ -88,11 +88,14 @@ var commands = map[string]func(s *store, args []string) any{
 	},
 
 	// Sorted sets.
-	"ZADD": func(s *store, args []string) any { // KEY SCORE MEMBER
+	"ZADD": func(s *store, args []string) any { // KEY SCORE MEMBER [SCORE MEMBER ...]
 		e := s.get(args[0])
-		e.insert(member{args[2], number(args[1])})
+		before := len(e.set)
+		for pair := range slices.Chunk(args[1:], 2) {
+			e.insert(member{pair[1], number(pair[0])})
+		}
 		s.put(args[0], e)
-		return 1
+		return len(e.set) - before
 	},
 	"ZREM": func(s *store, args []string) any {
 		return s.cut(args[0], func(m member) bool { return slices.Contains(args[1:], m.name) })

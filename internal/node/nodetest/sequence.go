@@ -68,9 +68,7 @@ func (s *sequence) next(now time.Time) *node.Op {
 		op.Slot = s.rng.IntN(op.Permits)
 		if op.Kind == node.Acquire {
 			op.Exact = s.rng.IntN(3) == 0
-			if !op.Exact && s.rng.IntN(3) == 0 {
-				op.Slot = -1
-			}
+			op.Ranked = !op.Exact && s.rng.IntN(3) == 0
 		}
 	}
 	switch op.Kind {
@@ -82,6 +80,12 @@ func (s *sequence) next(now time.Time) *node.Op {
 	case node.Join, node.Leave:
 		op.Ticket = s.ticket(op, now)
 		op.Ticket.New = false
+	case node.Renew:
+		for i := range 1 + s.rng.Int64N(3) {
+			t := s.ticket(op, now)
+			t.Number = now.Truncate(time.Second).UnixMicro() + i
+			op.Tickets = append(op.Tickets, t)
+		}
 	case node.Release:
 		s.release(op, now)
 	default:
@@ -169,7 +173,7 @@ func (s *sequence) names(p node.Primitive) (keys []node.Keys) {
 func (s *sequence) anyKey() string {
 	k := s.keys[s.rng.IntN(names)].For(node.Primitive(s.rng.IntN(int(node.Writer) + 1)))
 	for {
-		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Last, k.Line, k.Seats, k.Next, k.Slots, k.Until, k.Readers, k.Writer); key != "" {
+		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Last, k.Line, k.Seats, k.Next, k.Slots, k.Until, k.Readers, k.Writer, k.Issued); key != "" {
 			return key
 		}
 	}

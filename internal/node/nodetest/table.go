@@ -16,6 +16,7 @@ func Table(t *testing.T, n node.Node) {
 		t.Fatal(err)
 	}
 	now := time.Now().UnixMicro()
+	ahead := now + time.Hour.Microseconds()
 	acquire := func(holder string) *node.Op {
 		return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: long, Floor: now, Retain: long}
 	}
@@ -27,6 +28,9 @@ func Table(t *testing.T, n node.Node) {
 	}
 	permit := func(kind node.Kind, holder string, slot int) *node.Op {
 		return &node.Op{Kind: kind, Primitive: node.Semaphore, Keys: []node.Keys{keys.For(node.Semaphore)}, Permits: 2, Slot: slot, Exact: true, Holder: holder, TTL: long, Retain: long}
+	}
+	reader := func(kind node.Kind, holder string, number int64) *node.Op {
+		return &node.Op{Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder, TTL: long, Floor: now, Token: ahead + number, Retain: long}
 	}
 	granted := func(v node.Vote) bool { return v.Verdict == node.Granted }
 	drew := func(number int64) func(v node.Vote) bool {
@@ -74,6 +78,17 @@ func Table(t *testing.T, n node.Node) {
 		{"nor one that was repaired", permit(node.Acquire, "e", 0), refused(node.Gone)},
 		{"a release ends the mark", permit(node.Release, "e", 1), granted},
 		{"so the permit can be had again", permit(node.Acquire, "e", 1), granted},
+		{"a reader", reader(node.Acquire, "f", 0), granted},
+		{"another reader", reader(node.Acquire, "g", 0), granted},
+		{"a raise that skips numbers", reader(node.Raise, "f", 10), granted},
+		{"its token is taken", reader(node.Raise, "g", 10), refused(node.Outbid)},
+		{"a skipped number is free", reader(node.Raise, "g", 5), granted},
+		{"but only once", reader(node.Raise, "f", 5), refused(node.Outbid)},
+		{"a mutex draws a number", acquire("b"), drew(ahead + 11)},
+		{"and another", acquire("b"), drew(ahead + 12)},
+		{"which is above the readers' records", reader(node.Raise, "f", 11), refused(node.Outbid)},
+		{"a raise beyond it", reader(node.Raise, "f", 20), granted},
+		{"does not make it look skipped", reader(node.Raise, "g", 11), refused(node.Outbid)},
 	} {
 		if v := Ask(n, step.op); !step.ok(v) {
 			t.Errorf("%s: %+v", step.what, v)

@@ -34,6 +34,8 @@ func Of(op *node.Op) *Script {
 		return check
 	case node.Probe:
 		return probe
+	case node.Renew:
+		return renew
 	case node.List:
 		return listLong
 	case node.Copy:
@@ -64,6 +66,14 @@ var probe = newScript("record node/probe", func(op *node.Op, w *Writer) {
 	w.add(op.Guard.Record, op.Guard.Asked)
 }, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.Terms(), op.Floor)
+})
+
+var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
+	modes := [...]any{node.Mutex: "F", node.Semaphore: op.Permits, node.Reader: "R", node.Writer: "W"}
+	w.add(modes[op.Primitive], op.Tickets[0].Channel)
+	for _, t := range op.Tickets {
+		w.add(t.Number, t.Waiter)
+	}
 })
 
 var scripts = [...]map[node.Kind]*Script{
@@ -121,16 +131,18 @@ func single(front string) map[node.Kind]*Script {
 	}
 	of := map[node.Kind]*Script{}
 	for kind, step := range steps {
-		parts, keys := "clock fence room copies "+front, all(gone, fences, rooms, holds, copies)
+		parts, keys := "clock fence room copies "+front, all(gone, fences, rooms, holds, copies, issued)
 		switch kind {
 		case node.Acquire:
-			parts, keys = "record last "+parts, all(keys, memory)
+			parts, keys = "record last "+parts+" single/issued", all(keys, memory)
+		case node.Raise:
+			parts += " single/issued"
 		case node.Extend, node.Repair:
-			parts, keys = "last "+parts, all(keys, last)
+			parts, keys = "last "+parts+" single/issued", all(keys, last)
 		default:
 		}
 		of[kind] = newScript(parts+" single/"+kind.String(), keys, func(op *node.Op, w *Writer) {
-			w.add(op.Holder, op.Permits, op.Slot, flag(op.Exact))
+			w.add(op.Holder, op.Permits, op.Slot, slotChoice(op))
 			step(op, w)
 		})
 	}
@@ -177,6 +189,14 @@ func state(t *node.Ticket) string {
 	}
 }
 
+// slotChoice returns ARGV[4] of semaphore.lua.
+func slotChoice(op *node.Op) int {
+	if op.Ranked {
+		return 2
+	}
+	return flag(op.Exact)
+}
+
 func mutexMode(op *node.Op) string {
 	if op.Fair || op.Ticket != nil && op.Ticket.Fair {
 		return "F"
@@ -212,6 +232,7 @@ func each(key func(k *node.Keys) string) func(op *node.Op, w *Writer) {
 var (
 	locks  = each(func(k *node.Keys) string { return k.Lock })
 	fences = each(func(k *node.Keys) string { return k.Fence })
+	issued = each(func(k *node.Keys) string { return k.Issued })
 	nexts  = each(func(k *node.Keys) string { return k.Next })
 	copies = each(func(k *node.Keys) string { return k.Copies })
 	rooms  = all(each(func(k *node.Keys) string { return k.Line }), each(func(k *node.Keys) string { return k.Seats }))

@@ -8,7 +8,13 @@ const (
 	tally      = "internal/quorum/tally.go"
 	lua        = "internal/node/script/lua/"
 	connect    = "internal/node/redisnode/connect.go"
+	waitq      = "internal/waitq/"
 	wire       = "internal/node/redisnode/wire.go"
+)
+
+var (
+	edges  = test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")
+	growth = test("./internal/node/redisnode", "TestScripts_CostIsIndependentOfQueueLength")
 )
 
 // mutants are the faults, by what they break.
@@ -27,20 +33,23 @@ var mutants = []mutant{
 	{"a group looks at its first name only", lua + "mutex/acquire.lua", "for i = 1, names do\n    local lock", "for i = 1, 1 do\n    local lock", schedules(100)},
 
 	// Tokens.
-	{"the token is the highest number, whoever knows it", acquire, "if Most(agreed) {", "if slices.Contains(agreed, true) {", schedules(500)},
+	{"the token is the highest number, whoever knows it", "internal/quorum/token.go", "if Most(agreed) {", "if agreed != nil {", schedules(500)},
 	{"a raise accepts a counter that is there already", lua + "mutex/raise.lua", "number >= tonumber(ARGV[2])", "number > tonumber(ARGV[2])",
 		test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")},
-	{"a raise of a permit accepts a counter that is there already", lua + "single/raise.lua", "number >= tonumber(ARGV[5])", "number > tonumber(ARGV[5])", schedulesOf("rw", 500)},
+	{"a raise of a permit accepts a counter that is there already", lua + "single/raise.lua", "counter < token", "counter <= token", edges},
+	{"a skipped number is given out twice", lua + "single/issued.lua", "number, number) == 1", "number, number)", edges},
+	{"a mutex's number counts as skipped", lua + "single/issued.lua", "redis.call('DEL', issued)", "", edges},
+	{"shared holders outbid each other", lua + "single/raise.lua", "not takeSkipped(ARGV[5])", "true", test("./redlock", "TestSharedLocks_NoRefusalWhileThereIsRoom")},
 	{"a counter that was lost begins at 1", lua + "mutex/acquire.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
 
 	// Messages that arrive late, and locks that must not stay.
 	{"a release leaves no mark for a late acquire", lua + "mutex/release.lua", "if ARGV[4] ~= '0' and", "if ARGV[4] == '' and", schedules(500)},
 	{"an attempt that was lost is not withdrawn", acquire, "c.Withdraw(0)\n", "", schedules(100)},
 	{"a withdrawal is not repeated", withdraw, "case !debts.add(w):", "case true:\n\t\te.add(-1)\n\tcase !debts.add(w):", schedules(500)},
-	{"all attempts of a wait have one holder id", "redlock/acquire.go", `		req.Ticket = w.begin(req.Holder)
-`, `		req.Ticket = w.begin(req.Holder)
-		if w.ticket.Waiter != "" {
-			req.Holder = w.ticket.Waiter
+	{"all attempts of a wait have one holder id", "redlock/acquire.go", `		w.Prepare(&req)
+`, `		w.Prepare(&req)
+		if req.Ticket != nil {
+			req.Holder = req.Ticket.Waiter
 		}
 `, schedules(500)},
 	{"a release does not compare the holder", lua + "mutex/release.lua", "if other == holder then", "if other then", schedules(100)},
@@ -148,7 +157,7 @@ var mutants = []mutant{
 	{"readers live as long as the last of them", lua + "single/rw.lua", "string.format('(%.0f', now)", "'(0'", schedulesOf("rw", 1000)},
 	{"a reader enters beside a writer", lua + "single/reader.lua", "return writing() or copied(", "return copied(", schedules(100)},
 	{"a downgrade lets others write", lua + "single/reader.lua", "  lengthen(redis.call('PTTL', writer))\n", "", schedules(500)},
-	{"readers pass a writer that waits", lua + "single/rw.lua", "elseif all or mode == 'W' then", "elseif all then", schedulesOf("rw", 500)},
+	{"readers pass a writer that waits", lua + "single/reader.lua", "mode == 'W' and other", "false and other", schedulesOf("rw", 500)},
 
 	// The life of leases and clients.
 	{"a lost lease forgets its minimum hold", "redlock/over.go", "l.claim.Withdraw(l.restOfMinimum())", "l.claim.Withdraw(0)", test("./redlock", "TestTheMinimumHoldsHoweverTheLeaseEnds")},
@@ -163,7 +172,7 @@ var mutants = []mutant{
 	{"Close waits for a credentials provider that hangs", "internal/node/redisnode/redisnode.go", "case <-time.After(n.patience):", "case <-time.After(time.Hour):", test("./redlock", "TestCloseDoesNotWaitForACredentialsProviderThatHangs")},
 
 	// Waiting.
-	{"a waiter is not woken", "redlock/hub.go", "w.hear(i)", "_ = w", schedules(100)},
+	{"a waiter is not woken", waitq + "notifier.go", "w.onMessage(master)", "_ = w", schedules(100)},
 	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
 	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./internal/node/memnode", "TestQueue_NumbersExceedRemovedTickets")},
 	{"a refused group notes its rival under all names", lua + "mutex/acquire_waiting.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
@@ -181,19 +190,26 @@ var mutants = []mutant{
 	{"a hung Sentinel costs the connection", connect, "!l.failover && ", "", test("./internal/node/redisnode", "TestSentinel_.*")},
 	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin_SlowProviderGetsThrough")},
 
+	// Load.
+	{"load: a semaphore walks its whole queue", lua + "single/semaphore.lua", "place == maxVisits", "false", growth},
+	{"load: every reader searches the whole queue", lua + "single/reader.lua", "last and overdue == 0", "false", growth},
+	{"load: every waiter polls", waitq + "backlog.go", "maxPolling = 8", "maxPolling = 800", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
+	{"load: parked tickets expire", waitq + "backlog.go", "b.timer.Reset(heartbeatInterval)", "", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
+	{"load: parked waiters never move up", waitq + "backlog.go", "b.entries[maxPolling-1].promote(pollDelay)", "", test("./redlock", "TestWaiters_ParkedOnesNoticeExpiry")},
+	{"load: parked waiters block a minority", waitq + "backlog.go", "!wait().Unreachable()", "true", test("./redlock", "TestWaiters_ParkedOnesDequeueWithoutQuorum")},
+	{"load: one name fills the client", "internal/quorum/admission.go", "!req.Fair && ", "", test("./redlock", "TestAcquire_CrowdedNameDelaysNoOther")},
+
 	// Turns.
-	{"a caller that backs off keeps its turn", "redlock/wait.go", "w.inLine = false\n\tw.passTurn()", "w.inLine = false",
+	{"a caller that backs off keeps its turn", waitq + "ticket.go", "w.passTurn()", "",
 		test("./redlock", "TestACallerThatBacksOffKeepsNobodyWaiting")},
-	{"a group takes turns with another", "redlock/turns.go", `fmt.Sprintf("%q", t.names)`, `fmt.Sprint(t.name)`,
+	{"a group takes turns with another", waitq + "waitq.go", "req.Keys[0].Lock, more.String()", `"", ""`,
 		test("./redlock", "TestNobodyWaitsForAGroupThatLooksLikeTheirs")},
-	{"a group takes turns with a mutex", "redlock/turns.go", "turnKey{t.name, len(t.names) > 1,", "turnKey{t.name, false,",
-		test("./redlock", "TestNobodyWaitsForAGroupThatLooksLikeTheirs")},
-	{"a caller that knows nothing reports contention", "redlock/turns.go", "quorum.Result{Interrupted: true}", "quorum.Result{Tally: quorum.NewTally(1)}",
+	{"a caller that knows nothing reports contention", waitq + "local.go", "quorum.Result{Interrupted: true}", "quorum.Result{Tally: quorum.NewTally(1)}",
 		test("./redlock", "TestWhoGivesUpBehindOthersIsToldOfAnOutage")},
-	{"an attempt that was won is not remembered", "redlock/acquire.go", "w.queue.note(res)", "if lease == nil {\n\t\t\tw.queue.note(res)\n\t\t}",
+	{"an attempt that was won is not remembered", "redlock/acquire.go", "w.Record(res)", "if lease == nil {\n\t\t\tw.Record(res)\n\t\t}",
 		test("./redlock", "TestWhoGivesUpBehindTheHolderIsToldOfContention")},
-	{"an attempt that is undecided hides who holds the lock", "redlock/turns.go", "if !res.Interrupted || q.last.Interrupted {", "if q != nil {",
+	{"an attempt that is undecided hides who holds the lock", waitq + "local.go", "if !res.Interrupted || q.last.Interrupted {", "if q != nil {",
 		test("./redlock", "TestWhoGivesUpBehindOthersReadsWhoHoldsTheLock")},
-	{"a long delay times the places in line overflows", "redlock/wait.go", "delay = min(delay, most) * time.Duration(1+behind)", "delay = min(delay*time.Duration(1+behind), most*time.Duration(1+behind))",
+	{"a long delay times the places in line overflows", waitq + "waiter.go", "delay = min(delay, most) * time.Duration(1+ahead)", "delay = min(delay*time.Duration(1+ahead), most*time.Duration(1+ahead))",
 		test("./redlock", "TestTheLongestDelayHoldsForWhoeverIsFarBehind")},
 }

@@ -6,6 +6,7 @@
 --              'last'    -> the highest number of any ticket. It stays when the ticket goes, as the waiter may come back
 --              '*'       -> of a mutex: the holder because of which somebody was last refused
 --              'permits' -> of a semaphore: the highest number of permits that any waiter has named
+--              'readers' -> of a read-write lock: all tickets with a lower number belong to readers
 --
 -- After an eviction or a restart, half of a room may be missing, or all of it. A ticket without a seat is dead.
 
@@ -20,8 +21,10 @@ end
 local overdue = 0
 
 -- eachTicket calls visit for each live ticket, in order, until visit returns true. It removes dead tickets on the way.
-local function eachTicket(line, seats, now, visit)
-  local from, last = 0, 0 -- first one, then sixteen at a time
+-- It starts at rank from, or at 0.
+local function eachTicket(line, seats, now, visit, from)
+  from = from or 0
+  local last = from -- first one, then eight at a time
   while true do
     local waiters = redis.call('ZRANGE', line, from, last)
     if #waiters == 0 then
@@ -31,15 +34,17 @@ local function eachTicket(line, seats, now, visit)
       local beat, mode, channel = string.match(seat or '', '^(%d+) (%S+) (.*)$')
       if not beat or tonumber(beat) < now then
         leave(line, seats, waiters[i])
-      elseif beat - now >= overdue and visit(waiters[i], mode, channel, beat - now) then
+      elseif beat - now >= overdue and visit(waiters[i], mode, channel, beat - now, from) then
         return
       else
         from = from + 1
       end
     end
-    last = from + 15
+    last = from + 7
   end
 end
+
+local function newSeat(now, mode, channel) return string.format('%.0f %s %s', now + 3000, mode, channel) end
 
 -- join stores a ticket and its heartbeat. It returns the ticket's number, and its place from 1. blocker is the holder
 -- that refused it, or nil.
@@ -52,11 +57,13 @@ local function join(line, seats, now, micros, waiter, number, mode, channel, blo
   if tonumber(number) > tonumber(last) then
     last = number
   end
-  local seat = string.format('%.0f %s %s', now + 3000, mode, channel)
+  local seat = newSeat(now, mode, channel)
   if blocker then
     redis.call('HSET', seats, 'last', last, waiter, seat, '*', blocker)
   elseif tonumber(mode) and tonumber(mode) > tonumber(redis.call('HGET', seats, 'permits') or 0) then
     redis.call('HSET', seats, 'last', last, waiter, seat, 'permits', mode)
+  elseif mode == 'W' and tonumber(number) < tonumber(redis.call('HGET', seats, 'readers') or 0) then
+    redis.call('HSET', seats, 'last', last, waiter, seat, 'readers', number)
   else
     redis.call('HSET', seats, 'last', last, waiter, seat)
   end

@@ -28,14 +28,14 @@ end
 -- one, as they cannot get the lock. It passes over skip, and over everybody up to behind if that is set. So a lock that
 -- somebody cannot use only moves down the line, and this comes to an end.
 local function wakeNext(line, seats, next, now, skip, behind)
-  local told, passed = 0, false
+  local told, passed, unwoken = 0, false, 0
   eachTicket(line, seats, now, function(waiter, mode, channel)
     if behind or waiter == skip or mode == 'F' and passed then
       if waiter == behind then
         behind = nil
       end
-      passed = true
-      return false
+      passed, unwoken = true, behind and 0 or unwoken + 1
+      return unwoken > 16 -- waiters further back find the lock by polling
     end
     if told == 0 and next then
       redis.call('SET', next, waiter, 'PX', '100')

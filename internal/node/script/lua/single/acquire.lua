@@ -12,7 +12,7 @@
 -- ARGV[11] channel of its client
 --
 -- If the client has the restart guard, see record.lua:
--- KEYS[8] the record, KEYS[9] RECORD:last, KEYS[10] RECORD:asked
+-- KEYS[9] the record, KEYS[10] RECORD:last, KEYS[11] RECORD:asked
 -- ARGV[12] terms
 -- ARGV[13] how long the hold can stay, ms
 --
@@ -25,12 +25,12 @@
 --                                                     the others have said for how long, 1 if it may be new, otherwise 0
 
 local waiter, state = ARGV[8], ARGV[9]
-local seen = redis.call('MGET', KEYS[1], KEYS[2], unpack(KEYS, 8))
+local seen = redis.call('MGET', KEYS[1], KEYS[2], unpack(KEYS, 9))
 if seen[1] then
   return {-1}
 end
-if KEYS[8] then
-  local abstention = silent({record = KEYS[8], last = KEYS[9], asked = KEYS[10]}, seen[3], ARGV[12], micros, ARGV[6])
+if KEYS[9] then
+  local abstention = silent({record = KEYS[9], last = KEYS[10], asked = KEYS[11]}, seen[3], ARGV[12], micros, ARGV[6])
   if abstention then
     return abstention
   end
@@ -58,9 +58,10 @@ local number = tonumber(ARGV[6])
 if math.abs(number - micros) > 1000000 then -- if the client's clock is off by more than a second, this node's counts
   number = micros
 end
-number = math.max(number, (tonumber(seen[2]) or 0) + 1)
-keep(KEYS[2], number, ARGV[7])
-if KEYS[9] then
-  note(KEYS[9], seen[4], now, ARGV[13])
+local counter = tonumber(seen[2]) or 0
+number = math.max(number, counter + 1)
+advance(counter, number, ARGV[7])
+if KEYS[10] then
+  note(KEYS[10], seen[4], now, ARGV[13])
 end
 return {1, number, slot()}

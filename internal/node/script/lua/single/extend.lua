@@ -7,7 +7,7 @@
 -- ARGV[7] least TTL of the counter, ms; 0: it never expires
 --
 -- If the client has the restart guard:
--- KEYS[8] RECORD:last     ARGV[8] how long the hold can stay, ms
+-- KEYS[9] RECORD:last     ARGV[8] how long the hold can stay, ms
 --
 -- Replies  1                     extended
 --          {0, holder, left, 0}  refused: the hold is lost; who has it ('': nobody known), and for how many ms
@@ -19,8 +19,8 @@ end
 redis.call('ZREM', KEYS[3], '') -- removes nothing: a server without memory lets a script go on if it has written something
 lengthen(tonumber(ARGV[5]))
 settle(ARGV[5])
-keep(KEYS[2], math.max(tonumber(redis.call('GET', KEYS[2])) or 0, tonumber(ARGV[6])), ARGV[7])
-if KEYS[8] then
-  note(KEYS[8], redis.call('GET', KEYS[8]), now, ARGV[8])
+cover(tonumber(ARGV[6]), ARGV[7])
+if KEYS[9] then
+  note(KEYS[9], redis.call('GET', KEYS[9]), now, ARGV[8])
 end
 return 1

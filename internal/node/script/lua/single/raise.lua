@@ -1,5 +1,5 @@
--- Raises the fence counter to the token, if the holder still has its hold. If the counter is at the token already,
--- somebody else has put it there. This does not count, as two holders would get the same token.
+-- Gives the token to the holder and raises the fence counter to it, if the holder still has its hold. It refuses a token
+-- that it may have given to another holder.
 --
 -- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
 -- ARGV[5] token
@@ -13,9 +13,10 @@ local refusal = lost()
 if refusal then
   return refusal
 end
-local number = tonumber(redis.call('GET', KEYS[2])) or 0
-if number >= tonumber(ARGV[5]) then
-  return {2, number, others()}
+local counter, token = tonumber(redis.call('GET', KEYS[2])) or 0, tonumber(ARGV[5])
+if counter < token then
+  advance(counter, token, ARGV[6])
+elseif not takeSkipped(ARGV[5]) then
+  return {2, counter, others()}
 end
-keep(KEYS[2], ARGV[5], ARGV[6])
 return 1

@@ -26,7 +26,33 @@ local function granted() return mine end
 
 local function mode() return 'R' end
 
-local function blocked(waiter, settled) return writing() or copied(false) or before(waiter, settled, false) end
+-- writerAhead returns the refusal if a writer's ticket comes first, otherwise nil. It resumes where the last search has
+-- stopped, so each reader's ticket is visited about once.
+local function writerAhead(waiter, settled)
+  local line, seats = KEYS[3], KEYS[4]
+  local searched = redis.call('HGET', seats, 'readers')
+  local from = 0
+  if searched then -- a writer of an earlier release can return without resetting the mark, and must not starve
+    eachTicket(line, seats, now, function(_, mode)
+      from = mode == 'W' and 0 or redis.call('ZCOUNT', line, '-inf', '(' .. searched)
+      return true
+    end)
+  end
+  if settled and redis.call('ZRANK', line, waiter) < from then
+    return nil
+  end
+  local refusal, last
+  eachTicket(line, seats, now, function(other, mode, _, beat)
+    last, refusal = other, mode == 'W' and other ~= waiter and {3, beat, 0} or nil
+    return refusal or settled and other == waiter
+  end, from)
+  if last and overdue == 0 then -- otherwise it may have passed over a writer
+    redis.call('HSET', seats, 'readers', redis.call('ZSCORE', line, last))
+  end
+  return refusal
+end
+
+local function blocked(waiter, settled) return writing() or copied(false) or writerAhead(waiter, settled) end
 
 local take = lengthen
 

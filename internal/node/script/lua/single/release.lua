@@ -19,6 +19,9 @@ local has = mine
 local refusal = lost()
 if has then
   drop()
+  if redis.call('EXISTS', KEYS[5]) == 0 then
+    redis.call('DEL', KEYS[8])
+  end
   if ARGV[7] then
     join(KEYS[3], KEYS[4], now, micros, ARGV[7], ARGV[8], mode(), ARGV[9])
   end

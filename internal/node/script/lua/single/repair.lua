@@ -6,7 +6,7 @@
 -- ARGV[7] least TTL of the counter, ms; 0: it never expires
 --
 -- If the client has the restart guard:
--- KEYS[8] RECORD:last     ARGV[8] how long the hold can stay, ms
+-- KEYS[9] RECORD:last     ARGV[8] how long the hold can stay, ms
 --
 -- Replies  1                     the holder has it here
 --          {0, holder, left, 0}  refused: who has it, and for how many ms
@@ -23,8 +23,8 @@ if lost() then
   take(tonumber(ARGV[5]))
 end
 settle(ARGV[5])
-keep(KEYS[2], math.max(tonumber(redis.call('GET', KEYS[2])) or 0, tonumber(ARGV[6])), ARGV[7])
-if KEYS[8] then
-  note(KEYS[8], redis.call('GET', KEYS[8]), now, ARGV[8])
+cover(tonumber(ARGV[6]), ARGV[7])
+if KEYS[9] then
+  note(KEYS[9], redis.call('GET', KEYS[9]), now, ARGV[8])
 end
 return 1

@@ -7,6 +7,7 @@
 -- KEYS[5] readers         ZSET  holder -> end of its hold, by this node's clock in ms
 -- KEYS[6] writer          the holder
 -- KEYS[7] copies          see copies.lua
+-- KEYS[8] issued          see issued.lua
 
 local holder = ARGV[1]
 local readers, writer = KEYS[5], KEYS[6]
@@ -27,21 +28,6 @@ local function tell(skip, all)
     first = false
     return mode == 'W' or not all
   end)
-end
-
--- before returns the refusal if another ticket comes first, otherwise nil. For a reader only writers come first, for a
--- writer (all) everybody.
-local function before(waiter, settled, all)
-  local refusal
-  eachTicket(KEYS[3], KEYS[4], now, function(other, mode, _, beat)
-    if other == waiter then
-      return settled
-    elseif all or mode == 'W' then
-      refusal = {3, beat, 0}
-      return true
-    end
-  end)
-  return refusal
 end
 
 -- writing returns the refusal because of another writer, or nil if there is none.

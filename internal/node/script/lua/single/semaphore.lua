@@ -3,11 +3,13 @@
 --
 -- KEYS[1] gone mark       ARGV[1] holder
 -- KEYS[2] fence counter   ARGV[2] permits: how many slots there are for this holder, whatever there are for others
--- KEYS[3] line            ARGV[3] the slot; -1: any, and an acquire gets the slot of its rank in line
--- KEYS[4] seats           ARGV[4] 1: an acquire gets this slot or none; 0: this one or the next free one
+-- KEYS[3] line            ARGV[3] the slot; -1: any
+-- KEYS[4] seats           ARGV[4] 1: an acquire gets this slot or none; 0: this one or the next free one;
+--                                 2: like 0, but among few free slots, the one of its rank in the queue
 -- KEYS[5] slots           ZSET  holder -> slot
 -- KEYS[6] until           ZSET  holder -> end of its hold, by this node's clock in ms
 -- KEYS[7] copies          see copies.lua
+-- KEYS[8] issued          see issued.lua
 
 local holder, permits, wanted = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local slots, ends = KEYS[5], KEYS[6]
@@ -77,39 +79,50 @@ end
 local function held() return mine and (mine == wanted or wanted < 0) end
 
 -- granted reports whether a repeated acquire already has what it asks for.
-local function granted() return mine and (mine == wanted or ARGV[4] == '0') end
+local function granted() return mine and (mine == wanted or ARGV[4] ~= '1') end
 
 -- mode returns how the holder's waiter waits.
 local function mode() return ARGV[2] end
 
--- byTurns calls visit for each live ticket in order, until visit returns true. It passes how many tickets come before
--- this one, and how many slots are free for it. Waiters may name different numbers of permits. So there may be no free
--- slot for a ticket, and then it does not count for those behind it.
-local function byTurns(visit)
-  local place, units = 0, {}
-  eachTicket(KEYS[3], KEYS[4], now, function(waiter, of, channel, beat)
+-- maxVisits is how many eligible tickets a step examines. Those behind are counted by rank, as if all were eligible. One
+-- that is not only delays others until it reaches the front.
+local maxVisits = 8
+
+-- eachEligible calls visit for each live ticket that has a free slot, in order, until visit returns true. It passes the
+-- ticket's place among these, from 1, and the number of its free slots, as waiters may name different numbers of permits.
+-- If it stops at maxVisits, it returns how many tickets it has passed over.
+local function eachEligible(visit)
+  local place, units, passed = 0, {}, nil
+  eachTicket(KEYS[3], KEYS[4], now, function(waiter, of, channel, beat, rank)
     units[of] = units[of] or free(tonumber(of) or 0)
     if units[of] <= 0 then
-      return visit(waiter, place, 0, channel, beat)
+      return false
+    elseif place == maxVisits then
+      passed = rank - place
+      return true
     end
     place = place + 1
     return visit(waiter, place, units[of], channel, beat)
   end)
+  return passed
 end
 
--- ahead returns how many live tickets with a free slot come before this waiter's, up to limit. It also returns how much
--- of its heartbeat the first of them has left.
+-- ahead returns how many eligible tickets come before this waiter's; it may stop counting at limit. It also returns how
+-- much of its heartbeat the first of them has left.
 local function ahead(waiter, settled, limit)
   local count, left = 0, -1
-  byTurns(function(other, place, units, _, beat)
+  local passed = eachEligible(function(other, _, _, _, beat)
     if other == waiter then
       return settled
-    elseif units > 0 then
-      count = count + 1
-      left = count == 1 and beat or left
     end
+    count = count + 1
+    left = count == 1 and beat or left
     return count >= limit
   end)
+  if passed then
+    local rank = redis.call('ZRANK', KEYS[3], waiter)
+    count = (settled and rank or redis.call('ZCARD', KEYS[3]) - (rank and 1 or 0)) - passed
+  end
   return count, left
 end
 
@@ -117,12 +130,20 @@ end
 -- this is one waiter.
 local function wakeNext(skip)
   local most = free(tonumber(redis.call('HGET', KEYS[4], 'permits') or ARGV[2]))
-  byTurns(function(waiter, place, units, channel)
-    if units > 0 and place == units and waiter ~= skip then
+  local passed = most > 0 and eachEligible(function(waiter, place, units, channel)
+    if place == units and waiter ~= skip then
       wake(channel, waiter)
     end
     return place >= most
   end)
+  if passed then
+    eachTicket(KEYS[3], KEYS[4], now, function(waiter, _, channel)
+      if waiter ~= skip then
+        wake(channel, waiter)
+      end
+      return true
+    end, passed + most - 1)
+  end
 end
 
 -- inSlot returns the refusal because of the holder of a slot. If the slot is free, the refusal says so.
@@ -132,8 +153,8 @@ local function inSlot(slot)
 end
 
 -- blocked returns the refusal of an acquire. It returns nil if the acquire may take a slot, and sets wanted to this
--- slot.
-local function blocked(waiter, settled)
+-- slot unless checkOnly is set.
+local function blocked(waiter, settled, checkOnly)
   if ARGV[4] == '1' then
     local copy = copied()[ARGV[3]]
     if copy then
@@ -153,20 +174,24 @@ local function blocked(waiter, settled)
     end
     return {0, first[1], first[2] - now, redis.call('ZCARD', ends) > 1 and 1 or 0}
   end
-  local before, left = ahead(waiter, settled, units)
-  if before >= units then
-    return {3, left, 0}
+  local before = settled and redis.call('ZRANK', KEYS[3], waiter) or redis.call('ZCARD', KEYS[3])
+  if before >= units then -- some of these tickets may not count
+    local left
+    before, left = ahead(waiter, settled, units)
+    if before >= units then
+      return {3, left, 0}
+    end
   end
-  if ARGV[4] == '1' then
+  if ARGV[4] == '1' or checkOnly then
     return nil
   end
-  if wanted < 0 then
-    local from = -1
+  if ARGV[4] == '2' and units <= maxVisits then -- with more free slots, the masters would rarely agree on a rank
+    wanted = -1
     for _ = 0, before do
-      from = firstFree(from + 1, permits - 1)
+      wanted = firstFree(wanted + 1, permits - 1)
     end
-    wanted = from
   else
+    wanted = math.max(wanted, 0)
     wanted = firstFree(wanted, permits - 1) or firstFree(0, wanted - 1)
   end
 end

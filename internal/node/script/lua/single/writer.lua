@@ -14,7 +14,17 @@ local function granted() return mine end
 
 local function mode() return 'W' end
 
-local function blocked(waiter, settled) return writing() or reading() or copied(true) or before(waiter, settled, true) end
+-- waiterAhead returns the refusal if another ticket comes first, otherwise nil.
+local function waiterAhead(waiter, settled)
+  local refusal
+  eachTicket(KEYS[3], KEYS[4], now, function(other, _, _, beat)
+    refusal = other ~= waiter and {3, beat, 0} or nil
+    return refusal or settled
+  end)
+  return refusal
+end
+
+local function blocked(waiter, settled) return writing() or reading() or copied(true) or waiterAhead(waiter, settled) end
 
 local function take(ttl) redis.call('SET', writer, holder, 'NX', 'PX', ttl) end
 

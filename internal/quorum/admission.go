@@ -1,0 +1,83 @@
+package quorum
+
+import (
+	"context"
+	"sync"
+)
+
+// maxInflightPerLock bounds the operations of one kind for one lock, so that a crowded name leaves capacity for the
+// others, both in this client and on the masters.
+const maxInflightPerLock = 32
+
+// admission bounds the operations in flight, in total and for each lock.
+type admission struct {
+	total gate
+
+	mu    sync.Mutex
+	locks map[lockClass]*lockShare
+}
+
+// lockClass separates waiters that are in a lock's queue from new callers, which must not delay them.
+type lockClass struct {
+	key    string
+	queued bool
+}
+
+// lockShare limits the operations of one lockClass.
+type lockShare struct {
+	gate
+	class lockClass
+	users int // admitted or waiting; guarded by admission.mu
+}
+
+func newAdmission(closed <-chan struct{}) *admission {
+	return &admission{total: newGate(closed), locks: map[lockClass]*lockShare{}}
+}
+
+// enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx ends or the
+// engine drains first.
+func (a *admission) enter(ctx context.Context, req *Request) (share *lockShare, ok bool) {
+	if !req.Fair && a.total.tryEnter() { // the fast path: waiters for such a lock take turns anyway
+		return nil, true
+	}
+	share = a.retain(lockClass{req.Keys[0].Lock, req.Ticket != nil && !req.Ticket.New})
+	if !share.enter(ctx) {
+		a.release(share)
+		return nil, false
+	}
+	if !a.total.enter(ctx) {
+		share.leave()
+		a.release(share)
+		return nil, false
+	}
+	return share, true
+}
+
+func (a *admission) leave(share *lockShare) {
+	a.total.leave()
+	if share != nil {
+		share.leave()
+		a.release(share)
+	}
+}
+
+func (a *admission) retain(class lockClass) *lockShare {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	share := a.locks[class]
+	if share == nil {
+		share = &lockShare{gate: gate{make(chan struct{}, maxInflightPerLock), a.total.closed}, class: class}
+		a.locks[class] = share
+	}
+	share.users++
+	return share
+}
+
+func (a *admission) release(share *lockShare) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	share.users--
+	if share.users == 0 {
+		delete(a.locks, share.class)
+	}
+}

@@ -1,0 +1,74 @@
+package quorum
+
+import (
+	"context"
+	"time"
+
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
+)
+
+const (
+	// maxRaises limits the rounds for one token. A second one is needed only if two holders pick the same number.
+	maxRaises = 32
+	// maxTokenSpread limits how far above the highest number a shared holder picks its token.
+	maxTokenSpread = 10 * time.Millisecond
+)
+
+// settleToken finds a token that a majority gives to this holder alone, and that is no lower than any number that the
+// acquire has drawn (I3). If a majority has drawn the highest number, that is the token. Otherwise it takes a raise.
+func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
+	e := c.engine
+	token, agreed := highestNumber(acquired)
+	if Most(agreed) {
+		c.token = token
+		return res
+	}
+	if c.primitive == node.Semaphore || c.primitive == node.Reader {
+		// Concurrent holders have drawn the adjacent numbers. Counters follow the clock in µs, so a part of the elapsed
+		// time spreads the tokens out without driving the counters ahead of it.
+		token, agreed = token+1+e.chance(1+min(e.clock.Since(start)/2, maxTokenSpread).Microseconds()), nil
+	}
+	for attempt := 1; ; attempt++ {
+		c.token = token
+		r := e.put(c.op(node.Raise, 0), agreed)
+		if res = r.wait(ctx, c.req.Limit); res.Won() {
+			return res
+		}
+		r.drop()
+		counter, others := highestBid(res.Votes)
+		if counter == 0 || attempt == maxRaises || res.Interrupted || e.validity(c.req.TTL, start) <= 0 {
+			return res
+		}
+		token, agreed = counter+1+e.chance(8*int64(others+1)), nil
+	}
+}
+
+// highestNumber returns the highest number that a node has granted, and which nodes have granted it.
+func highestNumber(acquired *round) (number int64, nodes []bool) {
+	nodes = make([]bool, len(acquired.calls))
+	for i := range acquired.calls {
+		v, ok := acquired.calls[i].Vote()
+		switch {
+		case !ok || v.Verdict != node.Granted || v.Number < number:
+		case v.Number > number:
+			clear(nodes)
+			number = v.Number
+			fallthrough
+		default:
+			nodes[i] = true
+		}
+	}
+	return number, nodes
+}
+
+// highestBid returns the highest counter that was the reason to refuse a raise, or 0 if there was none. It also returns
+// how many other holders these nodes know.
+func highestBid(votes []node.Vote) (counter int64, others int32) {
+	for _, v := range votes {
+		if v.Reason == node.Outbid {
+			counter, others = max(counter, v.Number), max(others, v.Holders)
+		}
+	}
+	return counter, others
+}

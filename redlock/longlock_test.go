@@ -285,7 +285,7 @@ func TestLongLock_OneClientCopiesAllPages(t *testing.T) {
 		clients := make([]*peer, 5)
 		for i := range clients {
 			clients[i] = w.client()
-			clients[i].meddle(only(node.List, delayedBy(10*ms)))
+			clients[i].meddle(only(node.List, latency(10*ms)))
 			wantErr(t, tryUnrelated(t, clients[i]), nil)
 		}
 		time.Sleep(15 * time.Second)

@@ -15,13 +15,11 @@ func (w *world) slowClient() *peer {
 	return w.client(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
 }
 
-func delayedBy(d time.Duration) meddler { return func(*node.Op) fault { return fault{delay: d} } }
-
 func TestSlowRound_Succeeds(t *testing.T) {
 	eachKind(t, 3, func(t *testing.T, w *world, of func(*redlock.Client, ...redlock.Option) redlock.Locker) {
 		const trip = 1100 * ms
 		c := w.slowClient()
-		c.meddle(delayedBy(trip))
+		c.meddle(latency(trip))
 		start := time.Now()
 		l, err := of(c.Client, redlock.WithAutoExtend(true)).TryAcquire(t.Context())
 		if d := time.Since(start); err != nil || d > 4*trip {
@@ -40,7 +38,7 @@ func TestSlowRound_LostGrantDoesNotCount(t *testing.T) {
 		t.Run(kind.String(), func(t *testing.T) {
 			forgetting(t, 3, func(t *testing.T, w *world) {
 				c, other := w.slowClient(), w.client()
-				c.lines[0].meddle(only(kind, delayedBy(5*time.Second)))
+				c.lines[0].meddle(only(kind, latency(5*time.Second)))
 				c.lines[2].meddle(cut)
 				time.AfterFunc(ms, func() {
 					wipeAndRestart(w.nodes[1])
@@ -65,7 +63,7 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 		c, rival := w.slowClient(), w.client()
 		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(false)))
 		time.Sleep(time.Second)
-		pass, slow := delayedBy(0), delayedBy(gap)
+		pass, slow := latency(0), latency(gap)
 		for i, rounds := range [][]meddler{{pass, pass, slow}, {slow, pass, cut}, {cut, slow, pass}} {
 			var n atomic.Int32
 			c.lines[i].meddle(func(op *node.Op) fault {
@@ -76,6 +74,7 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 					if r := int(n.Add(1)); r <= len(rounds) {
 						return rounds[r-1](op)
 					}
+				default:
 				}
 				return fault{}
 			})
@@ -88,5 +87,28 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 		defer cancel()
 		_ = l.Extend(ctx, time.Hour) // either result is safe if the lease is exclusive
 		wantExclusive(t, l, rival, 10*time.Second)
+	})
+}
+
+// The first two masters agree on a token, but a rival holds the lock before the third has seen the acquire.
+func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
+	forgetting(t, 3, func(t *testing.T, w *world) {
+		c := w.open(skewed(900*ms), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second))
+		c.lines[1].meddle(latency(1800 * ms))
+		c.lines[2].meddle(latency(2500 * ms))
+		earlier := make(chan *redlock.Lease, 1)
+		go func() {
+			rival := w.client()
+			time.Sleep(ms)
+			wipeAndRestart(w.nodes[0])
+			_, _ = rival.Health(t.Context())
+			time.Sleep(2200 * ms)
+			l, _ := rival.Mutex("a").TryAcquire(t.Context())
+			_ = l.Release(t.Context())
+			earlier <- l
+		}()
+		if second, first := acquire(t, c.Mutex("a")).Token(), (<-earlier).Token(); first == 0 || second <= first {
+			t.Errorf("token %d after %d", second, first)
+		}
 	})
 }

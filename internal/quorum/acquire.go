@@ -41,6 +41,9 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		began = e.clock.Now()
 		r, res = c.verify(ctx)
 	}
+	if res.Won() && grants.granted != nil { // a rival may have held the lock before the grants overlapped (I3)
+		res = c.raiseToken(ctx, c.token+1, nil, start)
+	}
 	if res.Won() {
 		res = e.timed(res, req.TTL, start)
 	}

@@ -29,10 +29,17 @@ func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, st
 		// time spreads the tokens out without driving the counters ahead of it.
 		token, agreed = token+1+e.chance(1+min(e.clock.Since(start)/2, maxTokenSpread).Microseconds()), nil
 	}
+	return c.raiseToken(ctx, token, agreed, start)
+}
+
+// raiseToken asks for token on all nodes except those that have agreed already, and for a higher one if it is refused.
+func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, start drift.Instant) Result {
+	e := c.engine
 	for attempt := 1; ; attempt++ {
 		c.token = token
 		r := e.put(c.op(node.Raise, 0), agreed)
-		if res = r.wait(ctx, c.req.Limit); res.Won() {
+		res := r.wait(ctx, c.req.Limit)
+		if res.Won() {
 			return res
 		}
 		r.drop()

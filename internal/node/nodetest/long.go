@@ -39,7 +39,18 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 	step(node.Release, false)
 	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record + "0", Page: page})
 	want("after a copy for another record", 0, 1)
+	reloaded := node.Op{Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2, Exact: true, TTL: long}
+	if p == node.Semaphore {
+		Ask(n, new(reloaded))
+	}
 	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record, Page: page})
+	if p == node.Semaphore {
+		if v := Ask(n, new(reloaded)); v.Verdict != node.Refused {
+			t.Errorf("a grant from an old snapshot counts despite a copy in its slot: %+v", v)
+		}
+		reloaded.Kind = node.Release
+		Ask(n, &reloaded)
+	}
 	want("after the copy", 1, 2)
 	if v := step(node.Verify, true); v.Reason != node.Missing {
 		t.Errorf("%v: a copy counts for its holder: %+v", p, v)

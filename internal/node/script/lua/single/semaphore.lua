@@ -78,8 +78,19 @@ end
 -- held reports whether the holder has the slot that it asks for.
 local function held() return mine and (mine == wanted or wanted < 0) end
 
--- granted reports whether a repeated acquire already has what it asks for.
-local function granted() return mine and (mine == wanted or ARGV[4] ~= '1') end
+-- granted reports whether a repeated acquire already has what it asks for. A copy in the same slot takes precedence: the
+-- grant may have been reloaded from disk after it had moved on (I2).
+local function granted()
+  if not mine or mine ~= wanted and ARGV[4] == '1' then
+    return false
+  end
+  for _, copy in ipairs(copiesIn(KEYS[7], now, holder)) do
+    if tonumber(copy.mode) == mine then
+      return false
+    end
+  end
+  return true
+end
 
 -- mode returns how the holder's waiter waits.
 local function mode() return ARGV[2] end

@@ -92,7 +92,9 @@ func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
 func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		rw := w.client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithWait(1300*ms))
-		acquire(t, rw.Writer())
+		crashed := w.client()
+		acquire(t, crashed.RWMutex("a", redlock.WithTTL(time.Second)).Writer())
+		crashed.meddle(cut)
 		var readers sync.WaitGroup
 		for range 100 {
 			readers.Go(func() {
@@ -116,8 +118,12 @@ func TestWaiters_ParkedOnesDequeueWithoutQuorum(t *testing.T) {
 		w.nodes[1].Freeze()
 		w.nodes[2].Freeze()
 		time.Sleep(node.BeatTTL)
-		if left := len(c.sent(node.Leave)); left < 400 {
-			t.Errorf("%d of 400 waiters have left the master that they still reach", left)
+		left := map[string]bool{}
+		for _, s := range c.sent(node.Leave) {
+			left[s.op.Ticket.Waiter] = true
+		}
+		if len(left) < 400 {
+			t.Errorf("%d of 400 waiters have left the master that they still reach", len(left))
 		}
 	})
 }

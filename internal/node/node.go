@@ -145,6 +145,9 @@ type Op struct {
 	Mark       time.Duration
 	MarkAlways bool
 
+	// Replaces makes the Acquire of a Mutex take the locks over from this holder, whose tombstone then lives for Mark.
+	Replaces string
+
 	// Rest is how long a Release of a Mutex leaves the locks there, but without a holder. If it is 0, the locks are
 	// deleted.
 	Rest time.Duration

@@ -36,6 +36,8 @@ var longScripts = func() (long [len(scripts)]map[node.Kind]*Script) {
 	return long
 }()
 
+var resumeLong = indexed(resume, "long/update")
+
 // indexed wraps step in the named file, which maintains the index: see long/step.lua.
 func indexed(step *Script, name string) *Script {
 	text := read("clock copies long/index long/step") + "local function step()\n" + step.Text + "end\n" + read(name)

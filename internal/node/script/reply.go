@@ -119,7 +119,7 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	}
 	if holder == "" && n[0] == -2 { // this is PTTL of a missing key
 		v.Reason = node.Missing
-		return v, op.Kind != node.Acquire && op.Kind != node.Repair
+		return v, op.Replaces != "" || op.Kind != node.Acquire && op.Kind != node.Repair
 	}
 	v.TTL = millis(n[0])
 	if op.Kind == node.Acquire {

@@ -45,7 +45,12 @@ func Of(op *node.Op) *Script {
 	if int(op.Primitive) >= len(scripts) {
 		return nil
 	}
-	if op.Long {
+	switch {
+	case op.Replaces != "" && op.Long:
+		return resumeLong
+	case op.Replaces != "":
+		return resume
+	case op.Long:
 		return longScripts[op.Primitive][op.Kind]
 	}
 	return scripts[op.Primitive][op.Kind]
@@ -74,6 +79,13 @@ var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
 	for _, t := range op.Tickets {
 		w.add(t.Number, t.Waiter)
 	}
+})
+
+var resume = newScript("clock fence last copies mutex/acquire record mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
+	w.add(op.Keys[0].Gone(op.Replaces))
+}), func(op *node.Op, w *Writer) {
+	w.add(op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), "R", op.Replaces, "", op.Mark.Milliseconds(), "")
+	termsIfAny(op, w)
 })
 
 var scripts = [...]map[node.Kind]*Script{
@@ -136,7 +148,7 @@ func single(front string) map[node.Kind]*Script {
 		case node.Acquire:
 			parts, keys = "record last "+parts+" single/issued", all(keys, memory)
 		case node.Raise:
-			parts += " single/issued"
+			parts, keys = parts+" single/issued", all(keys, memory)
 		case node.Extend, node.Repair:
 			parts, keys = "last "+parts+" single/issued", all(keys, last)
 		default:

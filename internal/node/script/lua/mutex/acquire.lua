@@ -29,7 +29,7 @@
 -- run.
 
 local gone = ARGV[10] and 4 or 1
-local names = (#KEYS - gone) / 6
+local names = math.floor((#KEYS - gone) / 6)
 local locks = gone + 2 * names
 
 local holder, mode, waiter, state = ARGV[1], ARGV[5], ARGV[6], ARGV[7]

@@ -27,7 +27,11 @@ var rivalries = []contestant{
 	contestants[0],
 	{name: "redlock fair", sends: contestants[0].sends, open: openRedlock(redlock.WithFair(true))},
 	contestants[1],
+	{name: tuned, sends: contestants[2].sends, open: openTunedRedsync},
+	contestants[4],
 }
+
+const tuned = "redsync, 5 ms"
 
 // handOver has the results of one contestant.
 type handOver struct {
@@ -37,17 +41,21 @@ type handOver struct {
 	commands float64       // sent to all masters together, per acquisition
 	unfair   float64       // the highest number of turns of a client, divided by the lowest
 	longest  time.Duration // the longest wait
+	mean     time.Duration // the mean wait
+	acquired float64       // acquisitions per second
 }
 
 // contend prints how each contestant copes with one name that many clients want.
-func (p *plan) contend(ctx context.Context, out io.Writer) (map[string]handOver, error) {
-	m, err := startMasters(ctx, rivalMasters)
+func (p *plan) contend(ctx context.Context, out io.Writer, n int) (map[string]handOver, error) {
+	m, err := startMasters(ctx, n)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = m.stop() }()
-	fmt.Fprintf(out, "Contended: %d clients, one name, held for %v, N=%d, medians of %d repetitions of %v\n\n", rivals, turnTime, rivalMasters, p.reps, p.duration)
-	fmt.Fprintf(out, "%-15s%12s%10s%16s%14s%12s%18s\n", "", "hand-offs/s", "gap µs", "gap/uncontended", "commands each", "max/min", "longest wait ms")
+	fmt.Fprintf(out, "Contended: %d clients, one name, held for %v, N=%d, medians of %d repetitions of %v\n\n", rivals, turnTime, n, p.reps, p.duration)
+	fmt.Fprintf(out, "%-18s%22s%22s%22s%13s%8s%17s%15s%9s\n", "",
+		"acquisitions/s", "mean wait ms", "longest wait ms", "hand-offs/s", "gap µs", "gap/uncontended", "commands each", "max/min")
+	rivalries := slices.DeleteFunc(slices.Clone(rivalries), func(c contestant) bool { return c.single && n > 1 })
 	all, runs := map[string]handOver{}, map[string][]handOver{}
 	for range p.reps {
 		for _, c := range rivalries {
@@ -61,9 +69,13 @@ func (p *plan) contend(ctx context.Context, out io.Writer) (map[string]handOver,
 	for _, c := range rivalries {
 		slices.SortFunc(runs[c.name], func(a, b handOver) int { return int(a.rate - b.rate) })
 		h := runs[c.name][len(runs[c.name])/2]
+		acquired := spreadOf(runs[c.name], func(h handOver) float64 { return h.acquired })
+		mean := spreadOf(runs[c.name], func(h handOver) float64 { return micros(h.mean) / 1000 })
+		longest := spreadOf(runs[c.name], func(h handOver) float64 { return micros(h.longest) / 1000 })
+		h.acquired, h.longest = acquired.median, time.Duration(longest.median*float64(time.Millisecond))
 		all[c.name] = h
-		fmt.Fprintf(out, "%-15s%12.0f%10.0f%16.1f%14.1f%12.2f%18.1f\n",
-			c.name, h.rate, micros(h.gap), h.ratio(), h.commands, h.unfair, h.longest.Seconds()*1000)
+		fmt.Fprintf(out, "%-18s%22v%22v%22v%13.0f%8.0f%17.1f%15.1f%9.2f\n",
+			c.name, acquired, mean, longest, h.rate, micros(h.gap), h.ratio(), h.commands, h.unfair)
 	}
 	fmt.Fprintln(out)
 	return all, nil
@@ -102,11 +114,18 @@ func rivalry(ctx context.Context, m *masters, c contestant, d time.Duration) (h 
 	for _, n := range t.by {
 		turns += n
 	}
-	if len(t.gaps) == 0 {
-		return h, errors.New("one client has kept the lock all the time")
+	if turns == 0 {
+		return h, errors.New("no client got the lock")
 	}
-	slices.Sort(t.gaps)
-	h.rate, h.gap, h.longest = float64(len(t.gaps))/d.Seconds(), t.gaps[len(t.gaps)/2], t.longest
+	if len(t.gaps) > 0 {
+		slices.Sort(t.gaps)
+		h.rate, h.gap = float64(len(t.gaps))/d.Seconds(), t.gaps[len(t.gaps)/2]
+	}
+	waits := slices.Concat(t.waits...)
+	for _, wait := range waits {
+		h.mean += wait / time.Duration(len(waits))
+	}
+	h.acquired, h.longest = float64(turns)/d.Seconds(), slices.Max(waits)
 	h.commands, h.unfair = float64(after-before)/float64(turns), float64(slices.Max(t.by))/float64(max(1, slices.Min(t.by)))
 	return h, nil
 }
@@ -135,11 +154,11 @@ type turns struct {
 	gaps     []time.Duration // one for each hand-off
 	last     int             // who had it last
 	released time.Time
-	longest  time.Duration
+	waits    [][]time.Duration // by client, including the calls that failed
 }
 
 func takeTurns(ctx context.Context, peers []peer, d time.Duration) (*turns, error) {
-	t := &turns{by: make([]int, len(peers)), gaps: make([]time.Duration, 0, 4096)}
+	t := &turns{by: make([]int, len(peers)), waits: make([][]time.Duration, len(peers)), gaps: make([]time.Duration, 0, 4096)}
 	turning, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	var g errgroup.Group
@@ -160,11 +179,11 @@ func takeTurns(ctx context.Context, peers []peer, d time.Duration) (*turns, erro
 func (t *turns) take(ctx context.Context, i int, p peer) error {
 	start := time.Now()
 	l, err := p.acquire(ctx, rivalName)
+	t.waits[i] = append(t.waits[i], time.Since(start))
 	if err != nil {
 		return nil //nolint:nilerr // see above
 	}
 	now := time.Now()
-	t.longest = max(t.longest, now.Sub(start))
 	if !t.released.IsZero() && t.last != i {
 		t.gaps = append(t.gaps, now.Sub(t.released))
 	}

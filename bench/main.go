@@ -51,7 +51,10 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	contended, err := p.contend(ctx, out)
+	if _, err := p.contend(ctx, out, 1); err != nil {
+		return err
+	}
+	contended, err := p.contend(ctx, out, rivalMasters)
 	if err != nil {
 		return err
 	}
@@ -94,7 +97,7 @@ func parse(args []string) (*plan, error) {
 	flags.Var(&p.nodes, "n", "numbers of masters, a `list` with commas")
 	flags.Var(&p.callers, "c", "numbers of concurrent callers, a `list` with commas")
 	flags.DurationVar(&p.duration, "d", time.Second, "length of one repetition")
-	flags.IntVar(&p.reps, "reps", 3, "number of repetitions; the table has their medians")
+	flags.IntVar(&p.reps, "reps", 5, "number of repetitions; the table has their medians")
 	flags.BoolVar(&p.check, "check", false, "exit with 1 if redlock is too slow, compared with the fastest of the others")
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
@@ -240,6 +243,7 @@ var columns = []struct {
 	{"p50 µs", p50, 9, 0, true},
 	{"p99 µs", p99, 9, 0, true},
 	{"ops/s", rate, 9, 0, true},
+	{"range %", rateRange, 9, 0, false},
 	{"allocs/op", allocs, 11, 1, true},
 	{"goroutines", goroutines, 12, 0, false},
 	{"commands/op", commands, 13, 2, false},
@@ -310,14 +314,15 @@ var ratios = []struct {
 	least, most float64 // 0: no limit
 }{
 	{in: setting{nodes: 1, callers: 1}, figure: p50, what: "p50", most: 2.5},
-	{in: setting{nodes: 1, callers: 16}, figure: rate, what: "ops/s", least: 0.5},
-	{in: setting{nodes: 1, callers: 128}, figure: rate, what: "ops/s", least: 0.6},
-	{in: setting{nodes: 3, callers: 1}, figure: p50, what: "p50", most: 1.2},
-	{in: setting{nodes: 3, callers: 16}, figure: rate, what: "ops/s", least: 1},
-	{in: setting{nodes: 3, callers: 128}, figure: rate, what: "ops/s", least: 1},
-	{in: setting{nodes: 5, callers: 1}, figure: p50, what: "p50", most: 1.2},
-	{in: setting{nodes: 5, callers: 16}, figure: rate, what: "ops/s", least: 1.3},
-	{in: setting{nodes: 5, callers: 128}, figure: rate, what: "ops/s", least: 1.3},
+	{in: setting{nodes: 1, callers: 16}, figure: rate, what: "ops/s", least: 0.8},
+	{in: setting{nodes: 1, callers: 128}, figure: rate, what: "ops/s", least: 0.9},
+	{in: setting{nodes: 3, callers: 1}, figure: p50, what: "p50", most: 1.1},
+	{in: setting{nodes: 3, callers: 16}, figure: rate, what: "ops/s", least: 1.4},
+	{in: setting{nodes: 3, callers: 128}, figure: rate, what: "ops/s", least: 1.4},
+	{in: setting{nodes: 5, callers: 1}, figure: p50, what: "p50", most: 1.1},
+	{in: setting{nodes: 5, callers: 16}, figure: rate, what: "ops/s", least: 1.8},
+	{in: setting{nodes: 5, callers: 128}, figure: rate, what: "ops/s", least: 2},
+	{in: setting{nodes: 3, callers: 16}, figure: allocs, what: "allocs/op", most: 1},
 	{in: overNetwork, figure: p50, what: "p50", most: 1.1},
 }
 

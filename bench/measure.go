@@ -39,6 +39,7 @@ const (
 	goroutines               // the highest number at any time, without the callers' own
 	commands                 // sent to all masters together, per operation
 	left                     // lock keys on all masters together at the end, per 1000 operations
+	rateRange                // the highest rate of all runs minus the lowest, in percent of the median
 	figureCount
 )
 
@@ -48,14 +49,11 @@ type figures [figureCount]float64
 // medians returns the median of each figure.
 func medians(runs []figures) figures {
 	var m figures
-	values := make([]float64, len(runs))
 	for f := range m {
-		for i := range runs {
-			values[i] = runs[i][f]
-		}
-		slices.Sort(values)
-		m[f] = (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+		m[f] = spreadOf(runs, func(r figures) float64 { return r[f] }).median
 	}
+	rates := spreadOf(runs, func(r figures) float64 { return r[rate] })
+	m[rateRange] = 100 * (rates.highest - rates.lowest) / rates.median
 	return m
 }
 

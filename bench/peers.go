@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -93,7 +94,10 @@ func (p redlockPeer) close() error { return p.client.Close() }
 type redsyncPeer struct {
 	sync     *redsync.Redsync
 	closeAll func() error
+	options  []redsync.Option
 }
+
+var redsyncDefaults = []redsync.Option{redsync.WithExpiry(lockTTL)}
 
 func openRedsync(addrs []string) (peer, error) {
 	clients, pools := make([]*redis.Client, len(addrs)), make([]redsyncredis.Pool, len(addrs))
@@ -107,7 +111,7 @@ func openRedsync(addrs []string) (peer, error) {
 			errs = append(errs, c.Close())
 		}
 		return errors.Join(errs...)
-	}}, nil
+	}, redsyncDefaults}, nil
 }
 
 // openRedsyncOverRueidis uses rueidis, which sends all commands that wait as one pipeline.
@@ -125,11 +129,19 @@ func openRedsyncOverRueidis(addrs []string) (peer, error) {
 			c.Close()
 		}
 		return nil
-	}}, nil
+	}, redsyncDefaults}, nil
+}
+
+// openTunedRedsync polls every 5 ms and never gives up, which suits locks that are held briefly.
+func openTunedRedsync(addrs []string) (peer, error) {
+	opened, err := openRedsyncOverRueidis(addrs)
+	p, _ := opened.(redsyncPeer)
+	p.options = append(slices.Clone(p.options), redsync.WithRetryDelay(5*time.Millisecond), redsync.WithTries(math.MaxInt))
+	return p, err
 }
 
 func (p redsyncPeer) acquire(ctx context.Context, name string) (lock, error) {
-	mutex := p.sync.NewMutex(name, redsync.WithExpiry(lockTTL))
+	mutex := p.sync.NewMutex(name, p.options...)
 	if err := mutex.LockContext(ctx); err != nil {
 		return nil, err
 	}

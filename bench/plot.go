@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// pair is two figures that are drawn next to each other. More is better.
+// pair is two figures that are drawn next to each other.
 type pair struct {
 	What         string
 	Ours, Theirs float64
@@ -16,7 +16,7 @@ type pair struct {
 }
 
 // pairs returns what the plot shows, each with the fastest of the others. It shows how many locks per second many
-// callers get if each wants a different one, and how often one lock changes hands if all want it.
+// callers get if each wants a different one, and throughput and the longest wait if all want the same.
 func (p *plan) pairs(all results, contended map[string]handOver) (found []pair) {
 	callers := slices.Max(p.callers)
 	for _, n := range p.nodes {
@@ -24,8 +24,14 @@ func (p *plan) pairs(all results, contended map[string]handOver) (found []pair) 
 		rival := fastest(by)
 		found = append(found, pair{fmt.Sprintf("locks/s of %d callers, masters: %d", callers, n), by[ours][rate], by[rival][rate], rival})
 	}
-	what := fmt.Sprintf("hand-offs/s of one lock that %d clients want, masters: %d", rivals, rivalMasters)
-	return append(found, pair{what, contended[ours].rate, contended[reference].rate, reference})
+	what := fmt.Sprintf("%d clients on one name, masters: %d", rivals, rivalMasters)
+	busiest := reference
+	if contended[tuned].acquired > contended[reference].acquired {
+		busiest = tuned
+	}
+	return append(found,
+		pair{"acquisitions/s of " + what, contended[ours].acquired, contended[busiest].acquired, busiest},
+		pair{"longest wait in ms (lower is better) of " + what, micros(contended[ours].longest) / 1000, micros(contended[tuned].longest) / 1000, tuned})
 }
 
 const (

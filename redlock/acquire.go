@@ -157,13 +157,14 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 		return nil, quorum.Result{}, t.fail(nil, err)
 	}
 	req := t.request()
+	req.Replaces = c.replaces
 	req.Holder = node.Labelled(holder.String(), t.client.config.label)
 	if w != nil {
 		w.Prepare(&req)
 	}
 	claim, res := t.client.engine.Acquire(waiting, req)
 	if claim == nil {
-		if w == nil && t.refusedByOwnLease(c.ctx, res) {
+		if w == nil && c.replaces == nil && t.refusedByOwnLease(c.ctx, res) {
 			return nil, res, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		}
 		return nil, res, nil

@@ -11,14 +11,15 @@ import (
 	"github.com/redquorum/locks/internal/softwait"
 )
 
-// call is a call of Acquire or TryAcquire that has not returned yet.
+// call is a call of Acquire, TryAcquire or Resume that has not returned yet.
 type call struct {
 	target   *target
 	ctx      context.Context // the caller's context, with the values that observers need
 	id       int64           // of the acquisition
 	began    time.Time
-	waiting  bool // the observers know that the call waits
-	position int  // place in line when it began to wait; 0: not known, or it did not wait
+	waiting  bool             // the observers know that the call waits
+	position int              // place in line when it began to wait; 0: not known, or it did not wait
+	replaces *quorum.Detached // nil unless the call is Resume
 	witness  func(l *Lease, err error)
 }
 
@@ -43,7 +44,7 @@ func (c *call) end(l *Lease, err error) {
 		err = c.target.fail(nil, context.DeadlineExceeded) // every WaitEvent needs an AcquireEvent to end it
 	}
 	c.tell(func(a Acquisition, now time.Time) Event {
-		e := AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Err: err}
+		e := AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Resumed: c.replaces != nil, Err: err}
 		if failure, ok := errors.AsType[*Error](err); ok {
 			e.Votes = failure.Votes
 		}
@@ -60,7 +61,10 @@ func (c *call) isProvisional(err error) bool {
 // won tells the observers that l was acquired by a round with this result.
 func (c *call) won(l *Lease, res quorum.Result) {
 	c.tell(func(a Acquisition, now time.Time) Event {
-		return AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Token: l.Token(), Votes: c.target.answers(res)}
+		return AcquireEvent{
+			Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Resumed: c.replaces != nil,
+			Token: l.Token(), Votes: c.target.answers(res),
+		}
 	})
 }
 

@@ -34,6 +34,9 @@ var (
 	// ErrReleased means that the lock was released before.
 	ErrReleased = errors.New("lease released")
 
+	// ErrDetached means that the lease ended with [Lease.Detach]. The error also matches [ErrReleased].
+	ErrDetached = fmt.Errorf("%w: detached for another holder", ErrReleased)
+
 	// ErrWaitExpired means that the limit of WithWait was reached. The error also matches ErrNotAcquired or
 	// ErrNoQuorum.
 	ErrWaitExpired = errors.New("wait expired")

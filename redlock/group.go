@@ -45,6 +45,11 @@ func (g *Group) Acquire(ctx context.Context) (*Lease, error) { return g.target.a
 // TryAcquire tries to get all names and does not wait, as Mutex.TryAcquire does for one.
 func (g *Group) TryAcquire(ctx context.Context) (*Lease, error) { return g.target.try(ctx) }
 
+// Resume takes over a detached group with the same names, as [Mutex.Resume] does.
+func (g *Group) Resume(ctx context.Context, handle string) (*Lease, error) {
+	return g.target.resume(ctx, handle)
+}
+
 // Inspect tells who holds the names, as Mutex.Inspect does.
 func (g *Group) Inspect(ctx context.Context) (*Status, error) { return g.target.inspect(ctx) }
 

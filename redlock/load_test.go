@@ -139,3 +139,24 @@ func TestAcquire_CrowdedNameDelaysNoOther(t *testing.T) {
 		wantTook(t, 10*ms, func() { acquire(t, c.Mutex("other")) })
 	})
 }
+
+// 32 acquires per round trip admit the last of the woken readers only after its ticket would have expired.
+func TestWaiters_KeepTicketAtInFlightLimit(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, w *world) {
+		const readers = 400
+		c, writer := w.client(redlock.WithNodeTimeout(time.Second)), w.client().RWMutex("a").Writer()
+		held := acquire(t, writer)
+		for range readers {
+			go func() { _ = redlock.Do(t.Context(), c.RWMutex("a").Reader(), nothing) }()
+		}
+		time.Sleep(limit)
+		c.meddle(latency(450 * ms))
+		release(t, held)
+		time.Sleep(node.BeatTTL + time.Second)
+		status, err := w.client().RWMutex("a").Inspect(t.Context())
+		if served := 9 * 32; err != nil || status.Waiting < readers-served {
+			t.Errorf("%d tickets after at most %d of %d readers were served: %v", status.Waiting, served, readers, err)
+		}
+		c.meddle(nil)
+	})
+}

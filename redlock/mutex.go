@@ -45,6 +45,20 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.a
 // if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters answered.
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.target.try(ctx) }
 
+// Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder id, a greater fencing
+// token, and the full TTL and other options of m. If Resume returns before the detached lease would have expired, no
+// other caller has held the lock in between. It does not wait.
+//
+// At most one Resume of a handle succeeds. Later ones, and those after the lock has expired, fail with [ErrLeaseLost].
+// Of concurrent calls one normally wins. If they split the vote, all fail with ErrLeaseLost and the lock is given up,
+// so that error does not prove that another process is doing the work.
+//
+// The error matches [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or
+// the error of ctx you may retry, but the handle is spent if the failed call reached a majority of the masters.
+func (m *Mutex) Resume(ctx context.Context, handle string) (*Lease, error) {
+	return m.target.resume(ctx, handle)
+}
+
 // Inspect tells who holds the lock on each master, and how many wait for it. It changes nothing. It is for people: see
 // [Status]. If fewer than a majority of the masters answer, you get both their answers and an error that matches
 // ErrNoQuorum.

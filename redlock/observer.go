@@ -38,7 +38,7 @@ type WaitEvent struct {
 	Position int // place in line, from 1; 0: not known. See Lease.Position
 }
 
-// AcquireEvent says that a call of Acquire or TryAcquire has returned.
+// AcquireEvent says that a call of Acquire, TryAcquire or Resume has returned.
 type AcquireEvent struct {
 	Acquisition
 	Time     time.Time
@@ -47,6 +47,7 @@ type AcquireEvent struct {
 	Token    fencing.Token // 0 if it failed
 	Votes    []NodeVote    // what the masters answered last; on success only those that were fast enough
 	Err      error         // what the call returned; nil on success
+	Resumed  bool          // the call was Resume
 }
 
 // ExtendEvent says that a lease was extended, or that this failed. It comes for automatic extension and for
@@ -80,11 +81,12 @@ type LossEvent struct {
 // ReleaseEvent says that a lock was released, by its holder or by Shutdown. It is the last event of the lease.
 type ReleaseEvent struct {
 	Acquisition
-	Time  time.Time
-	Held  time.Duration // from the moment it was acquired until the release began
-	Took  time.Duration // how long the release took
-	Votes []NodeVote    // as in AcquireEvent
-	Err   error         // nil if a majority of the masters has freed the lock
+	Time     time.Time
+	Held     time.Duration // from the moment it was acquired until the release began
+	Took     time.Duration // how long the release took
+	Votes    []NodeVote    // as in AcquireEvent
+	Err      error         // nil if a majority of the masters has freed the lock
+	Detached bool          // the lease ended with [Lease.Detach], so the lock is still in place
 }
 
 // NodeEvent says that a master gives no usable answers, or that it does again. There is no event if a master answers

@@ -112,3 +112,36 @@ func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
 		}
 	})
 }
+
+// The first master has refused the acquire, but then reloads the permit from an outdated file.
+func TestSlowRound_ReloadedPermitDoesNotConfirm(t *testing.T) {
+	forgetting(t, 3, func(t *testing.T, w *world) {
+		c := w.slowClient()
+		c.lines[0].meddle(only(node.Acquire, func(op *node.Op) fault {
+			w.nodes[0].Run(op)
+			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival"}}
+		}))
+		c.lines[2].meddle(only(node.Acquire, latency(5*time.Second)))
+		time.AfterFunc(ms, func() { wipeAndRestart(w.nodes[1]) })
+		_, err := c.Semaphore("a", 1, redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
+		wantErr(t, err, redlock.ErrUndecided)
+	})
+}
+
+func TestQuarantine_RefusesRaiseOfSharedToken(t *testing.T) {
+	forgetting(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		l := acquire(t, c.RWMutex("a").Reader())
+		time.Sleep(ms)
+		raise := c.sent(node.Acquire)[0].op
+		raise.Kind, raise.Token = node.Raise, int64(l.Token())+1
+		w.nodes[0].Stop()
+		w.nodes[0].Start()
+		for i, want := range []node.Verdict{node.Refused, node.Granted} {
+			w.nodes[i].Run(&node.Op{Kind: node.Check, Guard: raise.Guard})
+			if v := w.nodes[i].Run(&raise); v.Verdict != want {
+				t.Errorf("master %d: %v, want %v", i, v.Verdict, want)
+			}
+		}
+	})
+}

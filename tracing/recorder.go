@@ -117,7 +117,9 @@ func (r *recorder) observe(ctx context.Context, e redlock.Event) {
 	case redlock.ReleaseEvent:
 		began := e.Time.Add(-e.Took)
 		r.record(ctx, operation{"hold", r.holding, e.Acquisition, began.Add(-e.Held), began, nil, nil})
-		r.record(ctx, operation{"release", r.releasing, e.Acquisition, began, e.Time, e.Votes, e.Err})
+		if !e.Detached {
+			r.record(ctx, operation{"release", r.releasing, e.Acquisition, began, e.Time, e.Votes, e.Err})
+		}
 		r.end(ctx, e.ID)
 	case redlock.NodeEvent:
 		if e.Up {

@@ -110,6 +110,12 @@ func TestExamples(t *testing.T) {
 			t.Error(out)
 		}
 	})
+	t.Run("handover", func(t *testing.T) {
+		t.Parallel()
+		if out := p.run(t, "handover"); strings.Count(out, "exported") != 1 || strings.Count(out, "skipped") != 1 {
+			t.Error(out)
+		}
+	})
 	t.Run("workers", func(t *testing.T) {
 		t.Parallel()
 		out, most, begun, ended := p.run(t, "workers"), 0, 0, 0

@@ -36,13 +36,8 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	if res.Won() {
 		res = c.settleToken(ctx, a.round, res, start)
 	}
-	var grants overlap
-	for r, began := a.round, start; res.Won() && !grants.confirmedBy(c, r, began); {
-		began = e.clock.Now()
-		r, res = c.verify(ctx)
-	}
-	if res.Won() && grants.granted != nil { // a rival may have held the lock before the grants overlapped (I3)
-		res = c.raiseToken(ctx, c.token+1, nil, start)
+	if res.Won() && e.isSlow(start) {
+		res = c.confirmSlowAcquire(ctx, a.round, res, start)
 	}
 	if res.Won() {
 		res = e.timed(res, req.TTL, start)
@@ -53,6 +48,9 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		return nil, res
 	}
 	c.hold()
+	if req.Replaces != nil {
+		c.releasePredecessor()
+	}
 	return c, res
 }
 
@@ -66,6 +64,9 @@ func (c *Claim) isYounger(votes []node.Vote) bool {
 func (c *Claim) acquireOp(start drift.Instant) *node.Op {
 	op := c.op(node.Acquire, c.req.TTL)
 	op.Floor, op.Ticket, op.Fair = start.Wall.UnixMicro(), c.req.Ticket, c.req.Fair
+	if d := c.req.Replaces; d != nil {
+		op.Replaces, op.Mark = d.Holder, d.TTL
+	}
 	return op
 }
 
@@ -86,7 +87,9 @@ type acquisition struct {
 // put sends an acquire to every node.
 func (c *Claim) put(op *node.Op) *acquisition {
 	a := &acquisition{c.engine.newRound(), c}
-	a.acquire = op
+	if op.Replaces == "" { // a takeover cannot be retried, so it awaits every vote that can decide it
+		a.acquire = op
+	}
 	for i, n := range c.engine.nodes {
 		c.mu.Lock()
 		if call := &a.calls[i]; c.traces[i].call == nil {

@@ -23,6 +23,7 @@ type Request struct {
 	Ticket    *node.Ticket  // of the waiter, if the caller waits
 	Fair      bool          // without a ticket: do not pass anybody who waits
 	Ranked    bool          // of a semaphore: ask for the slot of the ticket's rank in line, not for a random one
+	Replaces  *Detached     // of a mutex: take the lock over from this claim, or fail
 	OnAdmit   func()        // if set, Acquire calls it after waiting for the in-flight limit, before it sends anything
 }
 
@@ -35,6 +36,7 @@ type Claim struct {
 	slot      int            // of a semaphore; -1 until it is final
 	token     int64
 	longest   time.Duration // the longest TTL that was sent to a node
+	foreign   bool          // another client made it, and may have indexed it as a long lock
 
 	mu     sync.Mutex // late answers repair the claim and clean up while its methods run
 	traces []trace    // by node
@@ -193,24 +195,20 @@ func (c *Claim) Torn() bool {
 
 // Verify asks the nodes whether they still have the claim.
 func (c *Claim) Verify(ctx context.Context) Result {
-	_, res := c.verify(ctx)
-	return res
-}
-
-func (c *Claim) verify(ctx context.Context) (*round, Result) {
 	r := c.engine.put(c.op(node.Verify, 0), nil)
 	res := r.wait(ctx, c.req.Limit)
 	if !res.Won() {
 		r.drop()
 	}
-	return r, res
+	return res
 }
 
 // op returns a step of this claim.
 func (c *Claim) op(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,
-		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard, Long: c.engine.guard.IsLong(c.longest),
+		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard,
+		Long: c.engine.guard.IsLong(c.longest) || c.foreign && c.engine.guard.IsOn(),
 	}
 	for _, d := range [...]time.Duration{ttl, c.req.Least} {
 		if !op.Guard.IsLong(d) {

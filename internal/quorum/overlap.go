@@ -1,6 +1,8 @@
 package quorum
 
 import (
+	"context"
+
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
@@ -13,9 +15,44 @@ type overlap struct {
 	granted []*node.Call // by node: the call that had set the lock at its last grant; a repair replaces it
 }
 
+// isSlow reports whether a round that began at start needs confirmation.
+func (e *Engine) isSlow(start drift.Instant) bool {
+	return e.guard.IsOn() && e.clock.Since(start) > span
+}
+
+// confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.
+func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
+	var grants overlap
+	for r, began := acquired, start; res.Won() && !grants.confirmedBy(c, r, began); {
+		r, began = c.engine.newRound(), c.engine.clock.Now()
+		op := c.op(node.Verify, 0)
+		for i, n := range c.engine.nodes {
+			if c.mayConfirm(&acquired.calls[i]) {
+				r.ask(n, i, op, r)
+			} else {
+				r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Fate: node.Unsent})
+				r.count(node.Refused)
+			}
+		}
+		res = r.wait(ctx, c.req.Limit)
+		r.drop()
+	}
+	if !res.Won() {
+		return res
+	}
+	return c.raiseToken(ctx, c.token+1, nil, start) // a rival may have held the lock before the grants overlapped (I3)
+}
+
+// mayConfirm reports whether the node that was sent acquire may confirm the claim. A node that has not granted the
+// final slot of a semaphore can only have it from an outdated file, and may have granted it to a rival since (I2).
+func (c *Claim) mayConfirm(acquire *node.Call) bool {
+	v, _ := acquire.Vote()
+	return c.primitive != node.Semaphore || c.believe(acquire, v) == node.Granted && v.Slot == c.slot
+}
+
 // confirmedBy reports whether no further round is needed after r, which began at start and was won.
 func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
-	if e := r.engine; !e.guard.IsOn() || e.clock.Since(start) <= span {
+	if !r.engine.isSlow(start) {
 		return true
 	}
 	if o.granted == nil {

@@ -11,7 +11,7 @@ import (
 
 // caller is one goroutine of a client.
 type caller struct {
-	*History
+	*world
 	client     *redlock.Client
 	id, number int
 }
@@ -54,6 +54,10 @@ func (c *caller) visit(v *Visit) bool {
 	}
 	if !c.hold(s, v, lease, rw) {
 		return false
+	}
+	if v.Detach {
+		c.detach(s, v)
+		return true
 	}
 	if v.Forget {
 		lease.StopAutoExtend()
@@ -136,9 +140,7 @@ func (c *caller) forceRelease(v *Visit, holder string) error {
 	}
 }
 
-// handle returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade
-// needs.
-func (c *caller) handle(v *Visit) (redlock.Locker, *redlock.RWMutex) {
+func (v *Visit) options() []redlock.Option {
 	opts := []redlock.Option{redlock.WithTTL(v.TTL), redlock.WithAutoExtend(v.Extend), redlock.WithFair(v.Lock.Fair)}
 	if v.Least > 0 {
 		opts = append(opts, redlock.WithMinHold(v.Least))
@@ -152,6 +154,13 @@ func (c *caller) handle(v *Visit) (redlock.Locker, *redlock.RWMutex) {
 	if v.Do && v.Wait > 0 {
 		opts = append(opts, redlock.WithWait(v.Wait))
 	}
+	return opts
+}
+
+// handle returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade
+// needs.
+func (c *caller) handle(v *Visit) (redlock.Locker, *redlock.RWMutex) {
+	opts := v.options()
 	name := v.Lock.Names[0]
 	rw := c.client.RWMutex(name, opts...)
 	switch {

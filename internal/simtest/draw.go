@@ -59,6 +59,9 @@ func Draw(kind string, seed uint64) *Plan {
 		p.Faults = d.faults(p)
 	}
 	d.environment(p)
+	if d.odds(4) {
+		d.handovers(p)
+	}
 	return p
 }
 

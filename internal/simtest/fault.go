@@ -110,6 +110,11 @@ func (p *Plan) longest(client int) (ttl time.Duration) {
 			if client < 0 || client == i {
 				ttl = max(ttl, v.longest())
 			}
+			for _, next := range v.Successors {
+				if client < 0 || client == next.Client%len(p.Clients) {
+					ttl = max(ttl, next.longest())
+				}
+			}
 		}
 	}
 	return ttl

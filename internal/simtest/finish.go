@@ -54,6 +54,9 @@ func (h *History) checkGone() {
 		}
 		s := h.byHolder[e.op.Holder]
 		mine := s.lease != nil && s.lease.Holder() == e.op.Holder
+		if mine && s.handover != nil && !h.releasesPredecessor(s.handover.to) {
+			continue // a detached lock stays until it expires
+		}
 		if mine && (s.ended == 0 || s.ended > h.now()-slack) || tooLate[e.op.Holder] || h.plan.ends(e.at-e.way+e.op.TTL, e.client, e.node, Stop, Wipe, Freeze, Cut, Pause, Kill) > 0 {
 			continue
 		}

@@ -57,6 +57,9 @@ type stay struct {
 	wrote   bool          // it was a writer before it was downgraded
 	rests   bool          // nobody may have the lock until the minimum hold is over
 
+	handover *handover // set once it is detached
+	resumes  *handover // set if the call is Resume
+
 	forced      bool // it was released by force: the assumption "No forced release"
 	unprotected bool // a master that has lost it may grant it again: see resolved
 	erased      bool // the same, and without any quarantine
@@ -186,6 +189,10 @@ func (h *History) grant(s *stay, l *redlock.Lease) {
 	h.checkAlone(s)
 	h.checkToken(s)
 	h.checkStands(s)
+	if s.resumes != nil {
+		h.checkResumed(s)
+		return
+	}
 	h.checkOrder(s)
 	h.checkProgress(s)
 }
@@ -194,8 +201,12 @@ func (h *History) grant(s *stay, l *redlock.Lease) {
 func (h *History) refuse(s *stay, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.checkClass(s, err)
-	h.checkProgress(s)
+	if s.resumes != nil {
+		h.checkNotResumed(s, err)
+	} else {
+		h.checkClass(s, err)
+		h.checkProgress(s)
+	}
 	s.gave, s.err = h.now(), err
 }
 

@@ -72,6 +72,10 @@ type Visit struct {
 	Do     bool          // with Do, which also releases the lock
 	Forget bool          // it is never released
 	Force  bool          // it is released by force first
+
+	Detach     bool    // it is detached instead of released
+	Successors []Visit // these try to resume it; their After counts from then
+	Client     int     // of a successor
 }
 
 // Lock is what a visit acquires.

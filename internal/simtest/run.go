@@ -31,15 +31,16 @@ func Run(t *testing.T, p *Plan) (h *History) {
 		}
 		h = newHistory(p)
 		w := &world{History: h}
-		var callers sync.WaitGroup
+		for i := range p.Clients {
+			w.connect(t, i)
+		}
 		for i, c := range p.Clients {
-			client := w.connect(t, i)
 			for j, visits := range c.Callers {
-				who := &caller{History: h, client: client, id: i, number: j}
-				callers.Go(func() { who.run(visits) })
+				who := &caller{world: w, client: w.clients[i], id: i, number: j}
+				w.callers.Go(func() { who.run(visits) })
 			}
 		}
-		callers.Wait()
+		w.callers.Wait()
 		w.finish()
 	})
 	ended = true
@@ -62,10 +63,11 @@ func newHistory(p *Plan) *History {
 type world struct {
 	*History
 	clients []*redlock.Client
+	callers sync.WaitGroup
 }
 
 // connect creates client i.
-func (w *world) connect(t *testing.T, i int) *redlock.Client {
+func (w *world) connect(t *testing.T, i int) {
 	t.Helper()
 	own := &clock{seed: mix(w.plan.Seed, uint64(i)), start: w.start, rate: w.plan.Clients[i].Rate, ahead: w.plan.Clients[i].Ahead}
 	links := make([]node.Node, w.plan.nodesOf(i))
@@ -91,7 +93,6 @@ func (w *world) connect(t *testing.T, i int) *redlock.Client {
 		time.AfterFunc(at, func() { shut(c, w.plan.Clients[i].Hurry) })
 	}
 	w.clients = append(w.clients, c)
-	return c
 }
 
 // shut closes a client. If limit is not 0, this may take no longer.

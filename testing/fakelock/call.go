@@ -15,7 +15,7 @@ import (
 
 // Call is one call that the code under test has made to a lock or a lease. Do makes two: Acquire and Release.
 type Call struct {
-	Method    string // Acquire, TryAcquire, Extend, Verify, Release or Downgrade
+	Method    string // Acquire, TryAcquire, Extend, Verify, Release, Downgrade, Detach or Resume
 	Primitive string // mutex, group, semaphore, reader or writer
 	Name      string // of the lock; for a group the sorted names, joined by commas (pass one of them to Hold and Lose)
 	Options   Options

@@ -1,0 +1,41 @@
+package quorum
+
+import (
+	"context"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// Detached identifies a claim that its holder has left on the nodes for a successor.
+type Detached struct {
+	Holder string
+	TTL    time.Duration // the longest that was sent to a node
+}
+
+// Detach prepares the claim, which is valid for remaining, for a successor. Only nodes that have the claim can vote for
+// the successor, so it tries to repair the others.
+func (c *Claim) Detach(ctx context.Context, remaining time.Duration) Detached {
+	if c.Torn() && remaining >= time.Millisecond {
+		c.Extend(remaining).Wait(ctx)
+	}
+	return Detached{Holder: c.req.Holder, TTL: c.longest}
+}
+
+// releasePredecessor removes what the acquire has not replaced of the detached claim: its locks on a minority, its index
+// entries and its copies. Its history is unknown here, so every node is treated as in doubt.
+func (c *Claim) releasePredecessor() {
+	old := &Claim{
+		engine:  c.engine,
+		req:     Request{Keys: c.req.Keys, Holder: c.req.Replaces.Holder},
+		longest: c.req.Replaces.TTL,
+		foreign: true,
+		traces:  make([]trace, len(c.traces)),
+	}
+	unknown := new(node.Call)
+	unknown.Preset(node.Vote{Fate: node.InDoubt})
+	for i := range old.traces {
+		old.traces[i] = trace{call: unknown, set: true}
+	}
+	old.Withdraw(0)
+}

@@ -1,0 +1,119 @@
+package redlock
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// Detach ends the lease but leaves the lock in place for the rest of its TTL, and returns a handle with which any
+// process can take it over: see [Mutex.Resume]. The handle is an opaque, URL-safe string. Keep it out of logs, as it
+// gives control of the lock.
+//
+// Afterwards nothing extends the lock, neither [Lease.Release] nor [Client.Close] frees it, and its minimum and maximum
+// hold no longer apply. The lease's context ends with [ErrDetached]. If the successor may start late, call
+// [Lease.Extend] first.
+//
+// The error matches [ErrInvalid] inside [Do] and for locks other than a mutex or group, or is that of ctx; the lease is
+// then unchanged. If the lease has already ended, it matches [ErrLeaseLost], [ErrReleased] or [ErrClosed].
+func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
+	l = l.orNone()
+	tell := l.target.announce(ctx, "Detach", l.target.config.ttl)
+	defer func() { tell(nil, err) }()
+	if err := l.checkDetachable(); err != nil {
+		return "", err
+	}
+	if err := l.begin(ctx, "detach"); err != nil {
+		return "", err
+	}
+	defer l.done()
+	detached := l.claim.Detach(ctx, l.Validity())
+	if l.Validity() == 0 || !l.end(nil, ErrDetached) {
+		return "", l.check("detach")
+	}
+	l.tell(func(a Acquisition, now time.Time) Event {
+		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Detached: true}
+	})
+	return formatHandle(detached, l.target.keys), nil
+}
+
+func (l *Lease) checkDetachable() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.target.primitive != node.Mutex:
+		return invalid("detach", l.target.name, "only a mutex or group can be detached, not a %v", l.target.primitive)
+	case l.working != nil:
+		return invalid("detach", l.target.name, "Do releases its lease: use Acquire or TryAcquire")
+	}
+	return nil
+}
+
+// resume makes one attempt to replace the holder of handle.
+func (t *target) resume(ctx context.Context, handle string) (lease *Lease, err error) {
+	c := t.begin(ctx, "Resume")
+	c.replaces = new(quorum.Detached)
+	if err := t.enter(ctx); err != nil {
+		c.end(nil, err)
+		return nil, err
+	}
+	defer t.client.engine.Leave()
+	defer func() { c.end(lease, err) }()
+	if *c.replaces, err = t.parseHandle(handle); err != nil {
+		return nil, err
+	}
+	lease, res, err := t.attempt(ctx, &c, nil)
+	if lease != nil || err != nil {
+		return lease, err
+	}
+	failure := &Error{Op: "resume", Name: t.name, Votes: t.nodeVotes(res.Votes)}
+	switch {
+	case t.client.isClosed():
+		failure.causes = []error{ErrClosed}
+	case res.Interrupted && ctx.Err() != nil:
+		failure.causes = causesOf(ctx)
+	case res.Unreachable():
+		failure.causes = []error{ErrNoQuorum}
+	default: // a majority either did not have the detached holder, or loses it in the rollback
+		failure.causes, failure.reason = []error{ErrLeaseLost}, "the lock has expired, or the handle was used"
+	}
+	return nil, failure
+}
+
+// handleVersion starts every handle. Handles wait in queues across upgrades, so later releases must read this format.
+const handleVersion = "rl1"
+
+// formatHandle returns VERSION.HOLDER.TTL.CHECKSUM. The checksum also covers the keys of the lock.
+func formatHandle(d quorum.Detached, keys []node.Keys) string {
+	body := fmt.Sprintf("%s.%s.%d", handleVersion, base64.RawURLEncoding.EncodeToString([]byte(d.Holder)), d.TTL.Milliseconds())
+	covered := []byte(body)
+	for i := range keys {
+		covered = fmt.Appendf(covered, " %d:%s", len(keys[i].Lock), keys[i].Lock)
+	}
+	return fmt.Sprintf("%s.%.8x", body, sha256.Sum256(covered))
+}
+
+// parseHandle reverses formatHandle. Its errors do not quote the handle.
+func (t *target) parseHandle(handle string) (quorum.Detached, error) {
+	fields := strings.Split(handle, ".")
+	if len(fields) != 4 || fields[0] != handleVersion {
+		return quorum.Detached{}, invalid("resume", t.name, "the handle is malformed, or from a later release")
+	}
+	holder, holderErr := base64.RawURLEncoding.DecodeString(fields[1])
+	millis, ttlErr := strconv.ParseInt(fields[2], 10, 64)
+	d := quorum.Detached{Holder: string(holder), TTL: time.Duration(millis) * time.Millisecond}
+	switch {
+	case holderErr != nil || ttlErr != nil || d.Holder == "" || d.TTL <= 0:
+		return quorum.Detached{}, invalid("resume", t.name, "the handle is malformed")
+	case formatHandle(d, t.keys) != handle:
+		return quorum.Detached{}, invalid("resume", t.name, "the handle is for another name or key prefix, or is corrupted")
+	}
+	return d, nil
+}

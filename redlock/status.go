@@ -60,10 +60,19 @@ type NodeStatus struct {
 
 // inspect asks all masters who holds the lock. If they were asked, it returns a status, even with an error.
 func (t *target) inspect(ctx context.Context) (*Status, error) {
-	votes, err := t.survey(ctx, &node.Op{Kind: node.Inspect, Primitive: t.primitive, Keys: t.keys, Permits: t.permits})
+	votes, err := t.survey(ctx, t.inspectOp())
 	if votes == nil {
 		return nil, err
 	}
+	return t.statusOf(votes), err
+}
+
+func (t *target) inspectOp() *node.Op {
+	return &node.Op{Kind: node.Inspect, Primitive: t.primitive, Keys: t.keys, Permits: t.permits}
+}
+
+// statusOf merges the masters' replies to inspectOp.
+func (t *target) statusOf(votes []node.Vote) *Status {
 	s := &Status{Name: t.name, State: StateFree, Nodes: make([]NodeStatus, len(votes))}
 	sightings := map[string][]Holder{}
 	for i, v := range votes {
@@ -86,7 +95,7 @@ func (t *target) inspect(ctx context.Context) (*Status, error) {
 	if len(s.Holders) > 0 {
 		s.State = stateOf(s.Holders[0].Nodes, len(votes))
 	}
-	return s, err
+	return s
 }
 
 // survey asks all masters and returns their answers. It returns none if they could not be asked.
@@ -169,7 +178,7 @@ func since(holder string) time.Time {
 
 // forceRelease takes the lock away from a holder, on all masters.
 func (t *target) forceRelease(ctx context.Context, id string) error {
-	views, err := t.survey(ctx, &node.Op{Kind: node.Inspect, Primitive: t.primitive, Keys: t.keys, Permits: t.permits})
+	views, err := t.survey(ctx, t.inspectOp())
 	if views == nil {
 		return renamed(err, "release")
 	}

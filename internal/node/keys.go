@@ -41,10 +41,7 @@ type Keys struct {
 // NewKeys returns the keys of a name. It fails for an empty key, and for names that look like a derived key. There are
 // such names only if the prefix is empty or begins with a brace.
 func NewKeys(prefix, name string) (Keys, error) {
-	lock := name
-	if prefix != "" {
-		lock = prefix + ":" + name
-	}
+	lock := LockKey(prefix, name)
 	if lock == "" {
 		return Keys{}, errors.New("the name is empty")
 	}
@@ -53,6 +50,45 @@ func NewKeys(prefix, name string) (Keys, error) {
 		return Keys{}, fmt.Errorf("the key %q could belong to another lock: choose a name that does not begin with a hash tag and %q", lock, namespace)
 	}
 	return k.For(Mutex), nil
+}
+
+// LockKey returns the key of the mutex with this name. Every other key of the name contains it.
+func LockKey(prefix, name string) string {
+	if prefix == "" {
+		return name
+	}
+	return prefix + ":" + name
+}
+
+// LockRef identifies a lock. [Writer] stands for both sides of a read-write lock.
+type LockRef struct {
+	Name      string
+	Primitive Primitive
+}
+
+// liveKinds are the kinds of derived keys that indicate holders or waiters.
+var liveKinds = map[string]Primitive{
+	"mutex:line": Mutex, "mutex:copies": Mutex,
+	"semaphore:line": Semaphore, "semaphore:copies": Semaphore, "semaphore:until": Semaphore,
+	"rw:line": Writer, "rw:copies": Writer, "rw:readers": Writer, "rw:writer": Writer,
+}
+
+// ParseKey returns the lock whose holders or waiters are stored at key. It reports false for keys outside the prefix,
+// and for keys that do not show that a lock is in use, such as fence counters.
+func ParseKey(prefix, key string) (ref LockRef, ok bool) {
+	lock := key
+	tag, suffix, _ := strings.Cut(key, "}")
+	if kind, isDerived := strings.CutPrefix(suffix, namespace); isDerived && len(tag) > 1 && tag[0] == '{' {
+		lock = tag[1:]
+		if parts := strings.SplitN(kind, ":", 3); len(parts) == 3 {
+			kind, lock = parts[0]+":"+parts[1], parts[2]
+		}
+		if ref.Primitive, ok = liveKinds[kind]; !ok {
+			return LockRef{}, false
+		}
+	}
+	ref.Name, ok = strings.CutPrefix(lock, LockKey(prefix, ""))
+	return ref, ok
 }
 
 // For returns the keys for this kind of lock.

@@ -29,16 +29,22 @@ func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int)
 	for i, n := range e.nodes {
 		s.ask(n, i, op(i), s)
 	}
-	res = s.wait(ctx, limit)
-	s.drop()
+	res = s.collectVotes(ctx, limit)
 	took = make([]time.Duration, len(e.nodes))
 	for i := range took {
 		took[i] = time.Duration(s.took[i].Load())
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	res.Votes = s.votes(s.missing)
 	return res, took
+}
+
+// collectVotes waits for the round and drops its unsent calls. The result has the votes even if the round was won.
+func (r *round) collectVotes(ctx context.Context, timeout time.Duration) Result {
+	res := r.wait(ctx, timeout)
+	r.drop()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	res.Votes = r.votes(r.missing)
+	return res
 }
 
 // survey is a round that also measures how long each node takes.

@@ -21,7 +21,8 @@ const (
 
 // Hold lets somebody else hold the name until you call Free. That blocks every kind of lock with this name: the mutex,
 // every group that contains it, all permits of a semaphore, and both sides of a read-write lock. TryAcquire fails with
-// an error that matches redlock.ErrNotAcquired, Acquire waits, and Inspect reports the other holder.
+// an error that matches redlock.ErrNotAcquired, Acquire waits, and Inspect reports the other holder. List reports
+// the name as a mutex, and also as any other kind of lock that your code has just asked for.
 //
 // If your code holds the lock already, it keeps it. After its release somebody else gets the lock, unless your code is
 // waiting for it. If your code never asks for the name, the test's log says so.
@@ -71,6 +72,18 @@ func (f *Fake) releaseBlockers(m *memnode.Master, l lock) {
 			m.Run(theirs(node.Leave, p, l.keys, 0))
 		}
 	}
+}
+
+// blockedKeys returns the mutex keys of the names for which Hold is in effect.
+func (f *Fake) blockedKeys() (keys []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name, blocked := range f.theirs {
+		if blocked && f.prefix != nil {
+			keys = append(keys, *f.prefix+name)
+		}
+	}
+	return keys
 }
 
 // recordInspected adds inspected locks to f.locks. The call hook does not report Inspect, so their names are derived

@@ -1,6 +1,9 @@
 package fakelock
 
 import (
+	"context"
+	"strings"
+
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
 )
@@ -10,6 +13,20 @@ import (
 type line struct {
 	*memnode.Node
 	fake *Fake
+}
+
+// Scan adds the names passed to Hold, which reach the master only with the first request for them.
+func (l *line) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
+	keys, err := l.Node.Scan(ctx, substring, keep)
+	if err != nil {
+		return keys, err
+	}
+	for _, key := range l.fake.blockedKeys() {
+		if strings.Contains(key, substring) && keep(key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
 }
 
 // Put sends the call.

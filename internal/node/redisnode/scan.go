@@ -1,0 +1,117 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+const (
+	// scanCount is the number of keys that one SCAN examines. The server runs no lock command meanwhile.
+	scanCount = 250
+	// scanDialSteps is the number of node timeouts that a scan allows for discovery, connecting and TLS.
+	scanDialSteps = 4
+)
+
+var (
+	errHiddenCluster = errors.New("the client hides the shards of its cluster: pass or embed the *redis.ClusterClient")
+
+	globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+)
+
+// shardIterator is a *redis.ClusterClient, or a type that embeds one.
+type shardIterator interface {
+	ForEachMaster(ctx context.Context, f func(ctx context.Context, shard *redis.Client) error) error
+}
+
+// Scan implements node.Scanner. It uses a connection of its own, on which the node timeout applies to each page. A node
+// made by [Over] uses the user's client, with that client's timeouts.
+func (n *Node) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
+	s := &keyScan{match: "*" + globEscaper.Replace(substring) + "*", keep: keep}
+	var err error
+	switch client := n.client.(type) {
+	case nil:
+		err = n.scanNewConn(ctx, s)
+	case shardIterator:
+		err = client.ForEachMaster(ctx, func(ctx context.Context, shard *redis.Client) error { return s.run(ctx, shard) })
+	default:
+		// A cluster would route each SCAN to an arbitrary shard, and the result would be silently incomplete.
+		if strings.Contains(client.Info(ctx, "cluster").Val(), "cluster_enabled:1") {
+			return nil, errHiddenCluster
+		}
+		err = s.run(ctx, client)
+	}
+	if redis.HasErrorPrefix(err, "NOPERM") && strings.Contains(err.Error(), "'scan'") {
+		err = fmt.Errorf("%w: listing needs the ACL permission +scan", err)
+	}
+	return s.keys, n.lane.own(err)
+}
+
+// scanNewConn runs s on a new connection. It never reconnects, as a cursor is meaningless after a restart or failover.
+func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
+	if !n.addBackground() {
+		return errClosed
+	}
+	defer n.background.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	d := newDialer(n.opt, n.lane.limit)
+	dialTimeout := time.AfterFunc(scanDialSteps*n.lane.limit, cancel) // a deadline on ctx would also end the connection
+	conn, err := n.open(ctx, d, n.opt)
+	if timedOut := !dialTimeout.Stop(); timedOut && err != nil {
+		return d.stalled()
+	}
+	if err != nil {
+		return err
+	}
+	login := func(ctx context.Context) error { return conn.client.Scan(ctx, 0, s.match, 1).Err() } // PING may be denied
+	if err := n.handshake(ctx, conn, login); err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	return s.run(ctx, conn.client)
+}
+
+// addBackground registers work that Serve waits for. It reports false if the node is closed.
+func (n *Node) addBackground() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.lane.ctx.Err() != nil {
+		return false
+	}
+	n.background.Add(1)
+	return true
+}
+
+// keyScan collects the matching keys of one server, or of all shards of a cluster.
+type keyScan struct {
+	match string
+	keep  func(key string) bool
+
+	mu   sync.Mutex
+	keys []string
+}
+
+// run scans one server to the end. It is safe for concurrent use.
+func (s *keyScan) run(ctx context.Context, server redis.Cmdable) error {
+	for cursor := uint64(0); ; {
+		page, next, err := server.Scan(ctx, cursor, s.match, scanCount).Result()
+		if err != nil {
+			return err
+		}
+		page = slices.DeleteFunc(page, func(key string) bool { return !s.keep(key) })
+		s.mu.Lock()
+		s.keys = append(s.keys, page...)
+		s.mu.Unlock()
+		if cursor = next; cursor == 0 {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package quorum
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// Surveyor runs a long series of surveys. It differs from [Engine.Survey] in two ways. A node that fails to reply is not
+// asked again, so it costs one timeout in all. And replies bypass [Engine.Watch]: the keys may belong to another
+// application, so an error says nothing about the node's health.
+//
+// A Surveyor is not safe for concurrent use.
+type Surveyor struct {
+	engine  *Engine
+	timeout time.Duration
+	skipped []error // by node: why it is no longer asked
+}
+
+// NewSurveyor returns a Surveyor whose rounds have this node timeout.
+func (e *Engine) NewSurveyor(timeout time.Duration) *Surveyor {
+	return &Surveyor{engine: e, timeout: timeout, skipped: make([]error, len(e.nodes))}
+}
+
+// Survey runs ops concurrently, and returns the votes by operation and node.
+func (s *Surveyor) Survey(ctx context.Context, ops []*node.Op) [][]node.Vote {
+	all := make([][]node.Vote, len(ops))
+	var wg sync.WaitGroup
+	for i, op := range ops {
+		wg.Go(func() {
+			res := s.runRound(ctx, op)
+			if s.engine.Reconnect(res) {
+				res = s.runRound(ctx, op)
+			}
+			all[i] = res.Votes
+		})
+	}
+	wg.Wait()
+	for _, votes := range all {
+		for i, v := range votes {
+			if v.Fate != node.Done {
+				s.skipped[i] = v.Err
+			}
+		}
+	}
+	return all
+}
+
+func (s *Surveyor) runRound(ctx context.Context, op *node.Op) Result {
+	r := s.engine.newRound()
+	r.entire = true
+	for i, n := range s.engine.nodes {
+		if err := s.skipped[i]; err != nil {
+			r.calls[i].Preset(node.Failed(err, true)) // counts as a reply, so that it causes no reconnect
+			r.count(node.Unknown)
+		} else {
+			r.ask(n, i, op, unwatchedRound{r})
+		}
+	}
+	return r.collectVotes(ctx, s.timeout)
+}
+
+// unwatchedRound is a round whose replies are not reported to the engine.
+type unwatchedRound struct{ *round }
+
+// Reply counts the vote of one node.
+func (r unwatchedRound) Reply(c *node.Call) {
+	v, _ := c.Vote()
+	r.count(v.Verdict)
+}

@@ -1,0 +1,213 @@
+package redlock
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// listBatch is the number of locks that List inspects at a time. It bounds what a lock command can queue behind.
+const listBatch = 16
+
+// Kind is a kind of lock. Locks of different kinds are independent, even if they have the same name.
+type Kind string
+
+// The kinds of locks.
+const (
+	KindMutex     Kind = "mutex"      // a [Mutex], or one name of a [Group]
+	KindSemaphore Kind = "semaphore"  // a [Semaphore]
+	KindRWMutex   Kind = "read-write" // an [RWMutex]
+)
+
+// LockInfo describes a lock found by [Client.List].
+type LockInfo struct {
+	Status
+	Kind Kind
+}
+
+// List returns the locks that have holders or waiters and whose names match pattern, sorted by name. A group appears as
+// one mutex for each of its names. List is safe for concurrent use.
+//
+// The pattern applies to the whole name, without the key prefix. Its syntax is that of [path.Match], except that
+// wildcards also match slashes. The empty pattern matches every name.
+//
+// The result is not a snapshot: locks that are acquired or released during the call may or may not appear. Every string
+// key under the key prefix counts as a mutex, so pass a narrow pattern if the prefix is empty and the database is shared.
+//
+// List scans all keys of every master incrementally, so its duration grows with the size of the database, whatever the
+// pattern. It is meant for operators and dashboards. No other method needs the ACL permission +scan.
+//
+// A minority of the masters may be down. Otherwise List returns what it has found, with an error that matches
+// [ErrNoQuorum]. The error matches [ErrInvalid] if the pattern is malformed, [ErrClosed] if the client is closed, and
+// the context's error if ctx ends first.
+func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
+	l := &listing{client: c, pattern: namePattern(cmp.Or(pattern, "*"))}
+	switch {
+	case c == nil || c.config == nil:
+		return nil, invalid("list", pattern, "the client was not made by Open or New")
+	case !l.pattern.isValid():
+		return nil, invalid("list", pattern, `malformed pattern: write \[ for a literal [, and \\ for a backslash`)
+	}
+	refs, err := l.scan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var locks []LockInfo
+	surveyor := c.engine.NewSurveyor(c.config.timeout())
+	for batch := range slices.Chunk(refs, listBatch) {
+		inUse, err := l.inspect(ctx, surveyor, batch)
+		if err != nil {
+			return nil, err
+		}
+		locks = append(locks, inUse...)
+	}
+	return locks, l.outage
+}
+
+// listing is the state of one call of [Client.List].
+type listing struct {
+	client  *Client
+	pattern namePattern
+	outage  error // of the first step that had no quorum
+}
+
+// scanResult is the outcome of scanning one master.
+type scanResult struct {
+	master int
+	keys   []string
+	err    error
+}
+
+// scan returns the matching locks that have a key on any master, sorted and without duplicates.
+func (l *listing) scan(ctx context.Context) ([]node.LockRef, error) {
+	if err := l.interrupted(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	masters := l.client.engine.Nodes()
+	results := make(chan scanResult, len(masters))
+	for i, n := range masters {
+		go func() {
+			keys, err := l.scanMaster(ctx, n)
+			results <- scanResult{i, keys, err}
+		}()
+	}
+	var refs []node.LockRef
+	votes := make([]node.Vote, len(masters))
+	for range masters {
+		var r scanResult
+		select { // a user's Redis client may ignore ctx
+		case r = <-results:
+		case <-ctx.Done():
+		case <-l.client.closed:
+		}
+		if err := l.interrupted(ctx); err != nil {
+			return nil, err
+		}
+		votes[r.master] = node.Vote{Verdict: node.Granted}
+		if r.err != nil {
+			votes[r.master] = node.Unanswered(r.err)
+		}
+		for _, key := range r.keys {
+			ref, _ := node.ParseKey(l.client.config.prefix, key)
+			refs = append(refs, ref)
+		}
+	}
+	l.recordOutage(votes)
+	slices.SortFunc(refs, func(a, b node.LockRef) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Primitive, b.Primitive))
+	})
+	return slices.Compact(refs), nil
+}
+
+// scanMaster returns the keys of matching locks on n.
+func (l *listing) scanMaster(ctx context.Context, n node.Node) ([]string, error) {
+	scanner, ok := n.(node.Scanner)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	prefix := l.client.config.prefix
+	return scanner.Scan(ctx, node.LockKey(prefix, l.pattern.literalPrefix()), func(key string) bool {
+		ref, ok := node.ParseKey(prefix, key)
+		return ok && l.pattern.matches(ref.Name)
+	})
+}
+
+// inspect returns those of the locks that have holders or waiters.
+func (l *listing) inspect(ctx context.Context, surveyor *quorum.Surveyor, refs []node.LockRef) ([]LockInfo, error) {
+	if !l.client.engine.Enter() {
+		return nil, l.newError(ErrClosed)
+	}
+	defer l.client.engine.Leave()
+	var targets []*target
+	var ops []*node.Op
+	for _, ref := range refs {
+		if t, ok := l.newTarget(ref); ok {
+			targets, ops = append(targets, t), append(ops, t.inspectOp())
+		}
+	}
+	var locks []LockInfo
+	for i, votes := range surveyor.Survey(ctx, ops) {
+		l.recordOutage(votes)
+		if s := targets[i].statusOf(votes); len(s.Holders) > 0 || s.Waiting > 0 {
+			locks = append(locks, LockInfo{Status: *s, Kind: kindOf(targets[i].primitive)})
+		}
+	}
+	return locks, l.interrupted(ctx)
+}
+
+// newTarget returns a target for inspection only, or false if the name is invalid. It ignores the client's lock options,
+// some of which are invalid for some kinds.
+func (l *listing) newTarget(ref node.LockRef) (*target, bool) {
+	t := &target{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
+	if ref.Primitive == node.Semaphore {
+		t.permits = MaxPermits
+	}
+	return t, t.setKeys(0, ref.Name) == nil
+}
+
+// recordOutage sets l.outage unless a majority has answered. WRONGTYPE counts as an answer: the key is not a lock.
+func (l *listing) recordOutage(votes []node.Vote) {
+	answered := make([]bool, len(votes))
+	for i, v := range votes {
+		answered[i] = v.Err == nil || strings.Contains(v.Err.Error(), "WRONGTYPE")
+	}
+	if l.outage == nil && !quorum.Most(answered) {
+		err := l.newError(ErrNoQuorum)
+		err.Votes = (&target{client: l.client}).nodeVotes(votes)
+		l.outage = err
+	}
+}
+
+// interrupted returns an error if the client is closed or ctx has ended.
+func (l *listing) interrupted(ctx context.Context) error {
+	switch {
+	case l.client.isClosed():
+		return l.newError(ErrClosed)
+	case ctx.Err() != nil:
+		return l.newError(causesOf(ctx)...)
+	default:
+		return nil
+	}
+}
+
+func (l *listing) newError(causes ...error) *Error {
+	return &Error{Op: "list", Name: string(l.pattern), causes: causes}
+}
+
+func kindOf(p node.Primitive) Kind {
+	switch p {
+	case node.Mutex:
+		return KindMutex
+	case node.Semaphore:
+		return KindSemaphore
+	default:
+		return KindRWMutex
+	}
+}

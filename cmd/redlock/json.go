@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// These are the output of redlock status --json. Times are in seconds.
+// These are the output of redlock status --json and redlock list --json. Times are in seconds.
 type (
 	lockJSON struct {
 		Name    string       `json:"name"`
@@ -48,9 +48,12 @@ type (
 )
 
 func writeJSON(out io.Writer, v any) error {
-	e := json.NewEncoder(out)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
+	document, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(out, escapeJSON(string(document))+"\n")
+	return err
 }
 
 func locksJSON(locks []lock) []lockJSON {

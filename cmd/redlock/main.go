@@ -52,7 +52,7 @@ command runs on one host at a time.`,
 	}
 	root.SetVersionTemplate("redlock {{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(newRunCommand(), newStatusCommand(), newReleaseCommand(), newDoctorCommand(), demo.Command(), newVersionCommand())
+	root.AddCommand(newRunCommand(), newListCommand(), newStatusCommand(), newReleaseCommand(), newDoctorCommand(), demo.Command(), newVersionCommand())
 	return root
 }
 
@@ -89,5 +89,5 @@ func tell(w io.Writer, err error) {
 		return
 	}
 	line := strings.TrimPrefix(err.Error(), "redlock: ") // the library's errors begin with it
-	fmt.Fprintf(w, "redlock: %s\n", strings.ReplaceAll(line, "\n", "; "))
+	fmt.Fprintf(w, "redlock: %s\n", escape(strings.ReplaceAll(line, "\n", "; ")))
 }

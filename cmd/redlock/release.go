@@ -76,7 +76,7 @@ func (o *releaseOptions) run(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(o.out, h)
+	fmt.Fprintln(o.out, escape(h.String()))
 	if err := o.ask(); err != nil {
 		return err
 	}

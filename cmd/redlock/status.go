@@ -18,7 +18,7 @@ import (
 
 const statusLong = `Show who holds the lock NAME, since when, when that ends, and how many wait for it.
 The same NAME can be a mutex, a semaphore and a read-write lock. Each of them that
-is in use has its own rows.
+is in use has its own rows. To find locks by a pattern, use redlock list.
 
 Without a NAME, show the masters: whether they vote, and what servers they are.
 
@@ -123,8 +123,19 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 		all = append(all, found...)
 		outage = cmp.Or(err, outage)
 	}
-	if o.asJSON {
-		return errors.Join(writeJSON(out, locksJSON(all)), outage)
+	err := writeLocks(out, all, o.asJSON)
+	for _, l := range all {
+		if outage == nil && len(l.Holders) == 0 && l.Waiting == 0 {
+			tell(o.stderr, listHint(o.Prefix, l.Name))
+		}
+	}
+	return errors.Join(err, outage)
+}
+
+// writeLocks writes JSON, or a table with one row for each holder.
+func writeLocks(out io.Writer, all []lock, asJSON bool) error {
+	if asJSON {
+		return writeJSON(out, locksJSON(all))
 	}
 	rows := [][]string{{"LOCK", "KIND", "STATE", "HOLDER", "HELD ON", "FOR", "ENDS IN", "WAITING"}}
 	for _, l := range all {
@@ -138,7 +149,7 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 			first, waiting = []string{"", "", ""}, ""
 		}
 	}
-	return errors.Join(writeTable(out, rows), outage)
+	return writeTable(out, rows)
 }
 
 // state says whether a lock is held. It avoids the word "full", as a semaphore may still have permits.
@@ -225,7 +236,11 @@ func votes(h redlock.NodeHealth) string {
 func writeTable(out io.Writer, rows [][]string) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
-		fmt.Fprintln(w, strings.Join(row, "\t"))
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = escape(cell)
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	return w.Flush()
 }

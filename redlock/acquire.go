@@ -3,9 +3,6 @@ package redlock
 import (
 	"context"
 	"errors"
-	"runtime"
-	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -23,7 +20,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 	}
 	defer t.client.engine.Leave()
 	defer func() { c.end(lease, err) }() // before Leave, so that Shutdown waits until the observers know
-	if t.blockedBy(ctx) && isStuck(ctx) {
+	if t.blockedBy(ownLeases(ctx), nil) {
 		return nil, t.fail(nil, ErrWouldDeadlock, ErrNotAcquired)
 	}
 	waiting := ctx
@@ -46,7 +43,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
 		case permanent(res):
 			return nil, t.lost(res)
-		case waitsForItself(ctx, res) && isStuck(ctx):
+		case t.blockedBy(ownLeases(ctx), res.Votes):
 			return nil, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		case attempt == t.config.retry.Attempts:
 			return nil, t.lost(w.Last(c.began), ErrAttemptsExhausted)
@@ -57,7 +54,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 	}
 	last := w.Last(c.began)
 	failure := t.gaveUp(ctx, waiting, last)
-	if errors.Is(waiting.Err(), context.DeadlineExceeded) && (t.blockedBy(ctx) || waitsForItself(ctx, last)) {
+	if errors.Is(waiting.Err(), context.DeadlineExceeded) && t.blockedBy(allLeases(ctx), last.Votes) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
 	}
 	return nil, failure
@@ -80,76 +77,6 @@ func (t *target) enter(ctx context.Context) error {
 	return nil
 }
 
-// blockedBy reports whether ctx belongs to a lease of this client that this acquire would wait for.
-func (t *target) blockedBy(ctx context.Context) bool {
-	permits := 0
-	for h, _ := ctx.Value(leaseKey{}).(*held); h != nil; h = h.outer {
-		if h.lease.client != t.client || h.lease.Validity() == 0 {
-			continue
-		}
-		if t.primitive == node.Semaphore && h.lease.target.primitive == node.Semaphore && t.name == h.lease.target.name {
-			permits++
-		}
-		if t.excludes(h.lease) || t.permits > 0 && permits >= t.permits {
-			return true
-		}
-	}
-	return false
-}
-
-// waitsForItself reports whether a majority refused an attempt because of a lease that ctx belongs to. That lease is of
-// another client, as blockedBy has found none of this client.
-func waitsForItself(ctx context.Context, res quorum.Result) bool {
-	for h, _ := ctx.Value(leaseKey{}).(*held); h != nil; h = h.outer {
-		blame := make([]bool, len(res.Votes))
-		for i, v := range res.Votes {
-			blame[i] = v.Reason == node.Held && v.Holder == h.lease.holder && !v.More
-		}
-		if quorum.Most(blame) && h.lease.Validity() > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// refusedByOwnLease reports whether a TryAcquire failed because the calling function holds the lock.
-func (t *target) refusedByOwnLease(ctx context.Context, res quorum.Result) bool {
-	return !res.Interrupted && !res.Unreachable() && (t.blockedBy(ctx) || waitsForItself(ctx, res)) && isStuck(ctx)
-}
-
-// isStuck reports whether an Acquire with ctx must end before the function that runs under the lease of ctx. This is so
-// if the function itself calls it, or if ctx ends with the function's context. Only context.WithoutCancel prevents
-// that, and it also removes the deadline.
-func isStuck(ctx context.Context) bool {
-	h, _ := ctx.Value(leaseKey{}).(*held)
-	until, _ := ctx.Deadline()
-	if ctx.Done() != nil && until.Equal(h.until) {
-		return true
-	}
-	callers := make([]uintptr, 1000)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
-	for more := true; more; {
-		var frame runtime.Frame
-		if frame, more = frames.Next(); strings.HasSuffix(frame.Function, "/redlock.run") {
-			return true
-		}
-	}
-	return false
-}
-
-// excludes reports whether l must end before t can be acquired.
-func (t *target) excludes(l *Lease) bool {
-	switch t.primitive {
-	case node.Mutex:
-		return l.target.primitive == node.Mutex && slices.ContainsFunc(t.names, func(name string) bool { return slices.Contains(l.target.names, name) })
-	case node.Reader, node.Writer:
-		has := l.claim.Primitive()
-		return t.name == l.target.name && (has == node.Writer || has == node.Reader && t.primitive == node.Writer)
-	default:
-		return false
-	}
-}
-
 // attemptOnce makes an attempt with a new holder id.
 func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
@@ -164,7 +91,8 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 	}
 	claim, res := t.client.engine.Acquire(waiting, req)
 	if claim == nil {
-		if w == nil && c.replaces == nil && t.refusedByOwnLease(c.ctx, res) {
+		isTry := w == nil && c.replaces == nil
+		if isTry && !res.Interrupted && !res.Unreachable() && t.blockedBy(ownLeases(c.ctx), res.Votes) {
 			return nil, res, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		}
 		return nil, res, nil

@@ -50,8 +50,9 @@ var (
 	// semaphore if it has all others. Acquire and TryAcquire know this from their context, even if the locks are
 	// from different clients. The error also matches ErrNotAcquired.
 	//
-	// A goroutine that outlives the function may wait for the lock. Give it a context from context.WithoutCancel. If
-	// you add a time limit and the function has not ended by then, the error matches ErrWouldDeadlock too.
+	// The call fails at once if the function under the lease makes it, or another goroutine whose context has the
+	// function's cancellation and deadline. Any other goroutine waits, such as one that uses [context.WithoutCancel], and
+	// gets this error only if it times out while the lease is held. [WithoutLease] disables the check.
 	ErrWouldDeadlock = errors.New("would wait for a lock that it holds itself")
 
 	// ErrNotFenced means that the guard of WithFence refused the token or could not be asked. The lock was released.

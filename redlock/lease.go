@@ -62,7 +62,9 @@ func newLease(c *call, holder string, claim *quorum.Claim, res quorum.Result) *L
 		start:  res.Start,
 		span:   res.Span,
 	}
-	l.ctx, l.cancel = context.WithCancelCause(l.within(context.WithoutCancel(c.ctx)))
+	scope := newScope(c.ctx, l)
+	scope.Context = context.WithoutCancel(c.ctx)
+	l.ctx, l.cancel = context.WithCancelCause(scope)
 	if t.config.autoExtend != nil && *t.config.autoExtend {
 		l.startExtending()
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"time"
 )
 
 // Locker is a lock that can be acquired, such as *Mutex, *Group, *Semaphore, or a side of an RWMutex.
@@ -96,7 +95,9 @@ func isAny(err error, targets ...error) bool {
 // run runs fn under the lease, and then releases the lock. If the lease is already over, it does not run fn.
 func run(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) (ran bool, err error) {
 	lease = lease.orNone() // the Locker may not be ours, and return nil
-	within, stop := context.WithCancelCause(lease.within(ctx))
+	scope := newScope(ctx, lease)
+	scope.goroutine = goroutineID()
+	within, stop := context.WithCancelCause(scope)
 	returned, err := lease.work(stop)
 	if err != nil {
 		stop(nil)
@@ -141,30 +142,3 @@ func (e *lostError) Is(target error) bool {
 }
 
 func (e *lostError) As(target any) bool { return errors.As(e.returned, target) }
-
-// held is the value of leaseKey in a context: the lease under which a function runs, and the one around it.
-type held struct {
-	lease *Lease
-	outer *held
-	until time.Time // the deadline of the context, if it has one
-}
-
-type leaseKey struct{}
-
-// within returns ctx with the lease in it.
-func (l *Lease) within(ctx context.Context) context.Context {
-	outer, _ := ctx.Value(leaseKey{}).(*held)
-	until, _ := ctx.Deadline()
-	return context.WithValue(ctx, leaseKey{}, &held{l, outer, until})
-}
-
-// FromContext returns the lease that belongs to ctx. There is one in the context of a function that Do, TryDo or Lead
-// runs, and in Lease.Context. If these are nested, you get the innermost. Otherwise you get nil and false. You can use
-// a nil *Lease: it behaves like one that is lost.
-func FromContext(ctx context.Context) (*Lease, bool) {
-	h, ok := ctx.Value(leaseKey{}).(*held)
-	if !ok {
-		return nil, false
-	}
-	return h.lease, true
-}

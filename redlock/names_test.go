@@ -130,6 +130,11 @@ func TestNobodyWaitsForItself(t *testing.T) {
 // What a function leaves running gets the lock when the function has returned, if its context goes on. What the function waits for is told.
 func TestWhatOutlivesAFunctionGetsItsLock(t *testing.T) {
 	free := context.WithoutCancel
+	cancelable := func(ctx context.Context) context.Context {
+		ctx, cancel := context.WithCancel(free(ctx))
+		t.Cleanup(cancel)
+		return ctx
+	}
 	limited := func(ctx context.Context) context.Context {
 		ctx, cancel := context.WithTimeout(free(ctx), time.Minute)
 		t.Cleanup(cancel)
@@ -138,7 +143,7 @@ func TestWhatOutlivesAFunctionGetsItsLock(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		a := w.client()
 		for _, c := range []*peer{a, w.client()} {
-			for _, own := range []func(context.Context) context.Context{free, limited} {
+			for _, own := range []func(context.Context) context.Context{free, limited, cancelable} {
 				got := make(chan error, 1)
 				wantErr(t, redlock.Do(t.Context(), a.Mutex("m"), func(ctx context.Context) error {
 					wantTook(t, 0, func() {
@@ -162,6 +167,31 @@ func TestWhatOutlivesAFunctionGetsItsLock(t *testing.T) {
 				return nil
 			})
 		}
+	})
+}
+
+func TestDeadlock_DetachedGoroutineInsideAnotherDoWaits(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c, got := w.client(), make(chan error, 1)
+		again := func(ctx context.Context) error { return redlock.Do(ctx, c.Mutex("m"), nothing) }
+		wantErr(t, redlock.Do(t.Context(), c.Mutex("m"), func(ctx context.Context) error {
+			go func() { got <- redlock.Do(context.WithoutCancel(ctx), c.Mutex("other"), again) }()
+			time.Sleep(ttl)
+			return redlock.Do(ctx, c.Mutex("third"), again)
+		}), redlock.ErrWouldDeadlock)
+		wantErr(t, <-got, nil)
+	})
+}
+
+func TestWithoutLease_DisablesDeadlockCheck(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		m := w.client().Mutex("m", redlock.WithWait(time.Second))
+		wantErr(t, redlock.Do(t.Context(), m, func(ctx context.Context) error {
+			if _, found := redlock.FromContext(redlock.WithoutLease(ctx)); found {
+				t.Error("the context still carries the lease")
+			}
+			return redlock.Do(redlock.WithoutLease(ctx), m, nothing)
+		}), redlock.ErrWaitExpired, redlock.ErrWouldDeadlock)
 	})
 }
 

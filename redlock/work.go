@@ -38,8 +38,8 @@ func (l *Lease) work(stop context.CancelCauseFunc) (returned func(), err error) 
 // function has returned, or nil if there is no function. The lease goes on. If the function itself calls Shutdown with
 // its own context, it does not wait for itself.
 func (l *Lease) dismiss(closing context.Context) (returned <-chan struct{}) {
-	for h, _ := closing.Value(leaseKey{}).(*held); h != nil; h = h.outer {
-		if h.lease == l {
+	for s := scopeOf(closing); s != nil; s = s.outer {
+		if s.lease == l {
 			return nil
 		}
 	}

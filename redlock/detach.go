@@ -19,7 +19,7 @@ import (
 //
 // Afterwards nothing extends the lock, neither [Lease.Release] nor [Client.Close] frees it, and its minimum and maximum
 // hold no longer apply. The lease's context ends with [ErrDetached]. If the successor may start late, call
-// [Lease.Extend] first.
+// [Lease.Extend] first. Detach takes one round trip, but succeeds even if the masters do not reply.
 //
 // The error matches [ErrInvalid] inside [Do] and for locks other than a mutex or group, or is that of ctx; the lease is
 // then unchanged. If the lease has already ended, it matches [ErrLeaseLost], [ErrReleased] or [ErrClosed].
@@ -34,14 +34,17 @@ func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
 		return "", err
 	}
 	defer l.done()
-	detached := l.claim.Detach(ctx, l.Validity())
+	// Only masters that have the lock can vote for the successor, and an extension repairs the others.
+	if res := l.claim.Extend(max(l.Validity(), time.Millisecond)).Wait(ctx); res.Refuted() {
+		return "", l.failed(ctx, "detach", res)
+	}
 	if l.Validity() == 0 || !l.end(nil, ErrDetached) {
 		return "", l.check("detach")
 	}
 	l.tell(func(a Acquisition, now time.Time) Event {
 		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Detached: true}
 	})
-	return formatHandle(detached, l.target.keys), nil
+	return formatHandle(l.claim.Detached(), l.target.keys), nil
 }
 
 func (l *Lease) checkDetachable() error {

@@ -64,13 +64,22 @@ func TestDetach_Invalid(t *testing.T) {
 
 func TestDetach_RepairsBareMajority(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[2], "a", "competitor", ms)
-		l := acquire(t, w.client().Mutex("a"))
-		time.Sleep(time.Second)
+		c := w.client()
+		c.lines[2].meddle(only(node.Acquire, cut))
+		l := acquire(t, c.Mutex("a"))
 		handle := mustDetach(t, l)
 		synctest.Wait()
 		w.nodes[0].Stop()
 		wantResume(t, w.client().Mutex("a"), handle, nil)
+	})
+}
+
+func TestDetach_ReportsLostLock(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, w *world) {
+		l := acquire(t, w.client().Mutex("a"))
+		drop(t, w.nodes[0], l)
+		_, err := l.Detach(t.Context())
+		wantErr(t, err, redlock.ErrLeaseLost)
 	})
 }
 

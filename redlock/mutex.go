@@ -46,12 +46,12 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.a
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.target.try(ctx) }
 
 // Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder id, a greater fencing
-// token, and the full TTL and other options of m. If Resume returns before the detached lease would have expired, no
-// other caller has held the lock in between. It does not wait.
+// token, and the full TTL and other options of m. Resume does not wait. No other caller has held the lock in between,
+// provided that the detached lease would still be valid and no other attempt to resume it was rolled back.
 //
 // At most one Resume of a handle succeeds. Later ones, and those after the lock has expired, fail with [ErrLeaseLost].
-// Of concurrent calls one normally wins. If they split the vote, all fail with ErrLeaseLost and the lock is given up,
-// so that error does not prove that another process is doing the work.
+// Of concurrent calls one normally wins. If they split the vote, all fail with ErrLeaseLost, and the lock is free by the
+// end of its TTL at the latest. That error therefore does not prove that another process is doing the work.
 //
 // The error matches [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or
 // the error of ctx you may retry, but the handle is spent if the failed call reached a majority of the masters.

@@ -131,8 +131,7 @@ func TestNobodyWaitsForItself(t *testing.T) {
 func TestWhatOutlivesAFunctionGetsItsLock(t *testing.T) {
 	free := context.WithoutCancel
 	cancelable := func(ctx context.Context) context.Context {
-		ctx, cancel := context.WithCancel(free(ctx))
-		t.Cleanup(cancel)
+		_, ctx = errgroup.WithContext(free(ctx))
 		return ctx
 	}
 	limited := func(ctx context.Context) context.Context {

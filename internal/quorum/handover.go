@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"context"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -13,14 +12,8 @@ type Detached struct {
 	TTL    time.Duration // the longest that was sent to a node
 }
 
-// Detach prepares the claim, which is valid for remaining, for a successor. Only nodes that have the claim can vote for
-// the successor, so it tries to repair the others.
-func (c *Claim) Detach(ctx context.Context, remaining time.Duration) Detached {
-	if c.Torn() && remaining >= time.Millisecond {
-		c.Extend(remaining).Wait(ctx)
-	}
-	return Detached{Holder: c.req.Holder, TTL: c.longest}
-}
+// Detached returns what a successor needs to replace the claim.
+func (c *Claim) Detached() Detached { return Detached{Holder: c.req.Holder, TTL: c.longest} }
 
 // releasePredecessor removes what the acquire has not replaced of the detached claim: its locks on a minority, its index
 // entries and its copies. Its history is unknown here, so every node is treated as in doubt.

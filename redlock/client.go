@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/internal/waitq"
@@ -83,7 +84,15 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 	for _, o := range config.observers {
 		c.Observe(o)
 	}
+	c.warnSettings(env.PrefixWarnings(config.prefix))
 	return c
+}
+
+func (c *Client) warnSettings(warnings []env.Warning) {
+	for _, w := range warnings {
+		c.journal.write(slog.LevelWarn, "redlock: "+w.Problem,
+			slog.String("consequence", w.Consequence), slog.String("advice", w.Advice))
+	}
 }
 
 // Nodes returns the names of the masters, as in NodeVote and NodeEvent, in their order. It asks none of them, and does not fail.

@@ -6,9 +6,9 @@ import (
 	"github.com/redquorum/locks/internal/env"
 )
 
-// OpenEnv is Open with settings from the environment. REDLOCK_NODES has the masters' URLs, separated by commas. All
-// other variables are optional: docs/operations.md lists them. The command redlock reads the same variables. opts win
-// over the environment.
+// OpenEnv is [Open] with settings from the environment. REDLOCK_NODES has the masters' addresses, separated by commas
+// or white space. All other variables are optional: docs/operations.md lists them. The command redlock reads the same
+// variables. opts win over the environment.
 //
 // White space around a value is removed, and an empty value counts as none. So for keys without a prefix, use
 // WithKeyPrefix("").
@@ -31,6 +31,9 @@ func OpenEnv(opts ...ClientOption) (*Client, error) {
 func OpenWith(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	said := []ClientOption{
 		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, ownLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
+	}
+	if s.RestartGuard != env.Auto {
+		said = append(said, WithRestartGuard(s.RestartGuard == env.On))
 	}
 	return open(s, append(said, opts...))
 }

@@ -12,6 +12,8 @@ import (
 // not vote would be an outage.
 const leastGuarded = 3
 
+const guardOffMessage = "redlock: the restart guard is off, because "
+
 // WithRestartGuard sets whether a master that may have forgotten its locks stops voting until they have ended. That is
 // a master that has restarted, was flushed, or was a replica until now. Without the guard somebody else could get a
 // lock that is held. Default: on if there are three masters or more. It is refused for a single master, as only the
@@ -19,7 +21,9 @@ const leastGuarded = 3
 //
 // When you start a new set of masters, all of them vote at once. Turn the guard off in tests that flush their masters.
 //
-// The guard needs the right to use INFO. It is off without that right, and if a master is a cluster. The log says so.
+// The guard is off for a master that denies INFO or reports no run_id. It is off for all masters if one of them is a
+// cluster, or turns out to check hash slots, as many managed services do. The log says so. Behind a proxy that shards
+// keys without checking slots, turn it off yourself.
 func WithRestartGuard(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.guarded = &on })
 }
@@ -66,7 +70,7 @@ func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 	switch {
 	case !c.isGuarded(nodes):
 	case slotted:
-		c.log().Warn("redlock: the restart guard is off, because a master is not a *redis.Client")
+		c.log().Warn(guardOffMessage + redisnode.ErrSlots.Error())
 	default:
 		maxTTL = c.maxTTL + lag
 	}
@@ -75,7 +79,7 @@ func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 
 // warnLong warns, once, if a lock lasts too long for the restart guard.
 func (c *clientConfig) warnLong(lasts time.Duration) {
-	if c.guard.IsOn() && lasts > c.maxTTL {
+	if c.guardActive() && lasts > c.maxTTL {
 		c.long.Do(func() {
 			go c.log().Warn("redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice",
 				slog.Duration("lasts", lasts), slog.Duration("maxTTL", c.maxTTL))
@@ -83,11 +87,12 @@ func (c *clientConfig) warnLong(lasts time.Duration) {
 	}
 }
 
-// warnBlind warns, once, that the client has no right to find out which server a master is.
-func (c *clientConfig) warnBlind(n *redisnode.Node) {
-	if c.guard.IsOn() {
-		c.blind.Do(func() {
-			go c.log().Warn("redlock: the restart guard is off, because this client has no right to use INFO", slog.String("node", n.String()))
-		})
+// guardActive reports whether the restart guard is on, and no master has turned out to check hash slots.
+func (c *clientConfig) guardActive() bool { return c.guard.IsOn() && !c.fleet.FoundSlots() }
+
+// warnUnguarded warns, once for each reason, that the restart guard cannot work.
+func (c *clientConfig) warnUnguarded(n *redisnode.Node, reason error) {
+	if _, logged := c.unguarded.LoadOrStore(reason, true); !logged {
+		go c.log().Warn(guardOffMessage+reason.Error(), slog.String("node", n.String()))
 	}
 }

@@ -137,7 +137,7 @@ func (h *health) mayBeSilent(m *condition) bool {
 	if m.silent.lasts.Load() && m.silent.began.After(since) {
 		since = m.silent.began
 	}
-	return h.client.config.guard.IsOn() && time.Since(since) < h.client.config.maxTTL
+	return h.client.config.guardActive() && time.Since(since) < h.client.config.maxTTL
 }
 
 // isIll reports whether master i gives no usable answers.

@@ -22,12 +22,14 @@ import (
 //
 //   - a *redis.Client, also one from redis.NewFailoverClient. The lock client opens its own connections to the same
 //     server, with the same credentials, dialer and OnConnect. It has its own time limits and retries, so yours can
-//     suit a cache.
+//     suit a cache. The client's hooks and Limiter do not see lock commands: use [WithObserver] for metrics and traces.
+//     Connections from a custom Dialer must support deadlines.
 //   - a *redis.ClusterClient. The whole cluster counts as one master. The lock client uses it as it is, with its
 //     limits. A shard that does not answer does not hold up the others.
 //   - any other redis.UniversalClient, such as a type of yours that embeds a *redis.Client. It is used as it is too, and
 //     treated as a cluster, as it may be one: all names of a group must be in the same slot, and there is no restart
-//     guard. If it is none, pass the *redis.Client itself.
+//     guard. For a standalone server, pass the underlying *redis.Client. A client that switches between independent
+//     databases, such as a MultiDBClient, breaks mutual exclusion.
 //
 // Your clients stay yours. Close them after the lock client.
 //
@@ -52,8 +54,17 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 // Open returns a client that locks on the masters at these URLs, one for each master. It opens its own connections, but
 // only when they are needed: so it succeeds even if a master is down. Client.Health checks that.
 //
-// URLs are those of redis.ParseURL: redis://user:password@host:port/db, rediss:// for TLS, unix:// for a socket. New
-// says which masters to use.
+// [New] says which masters to use. Each has one of these forms:
+//
+//	host:port
+//	redis://user:password@host:port/db
+//	unix:///path
+//	redis+sentinel://host:port/db?master_name=NAME&addr=host2:port&username=USER&password=PASSWORD
+//	redis+cluster://user:password@host:port?addr=host2:port
+//
+// For TLS, replace redis with rediss; valkey and valkeys are synonyms. The parameters are those of [redis.ParseURL],
+// [redis.ParseFailoverURL] and [redis.ParseClusterURL]. In a Sentinel URL, credentials before the host are for the
+// Sentinels, and those in the parameters for the master.
 //
 // The error matches ErrInvalid if there are no URLs, a URL is malformed, two have the same address, or an option is not
 // acceptable. It does not show a malformed URL, as there may be a password in it.
@@ -71,21 +82,31 @@ func open(s *env.Settings, opts []ClientOption) (*Client, error) {
 		return nil, invalid("open", "", "%v", err)
 	}
 	specs := make([]spec, len(masters))
-	for i, opt := range masters {
-		specs[i] = spec{address: opt.Network + ":" + opt.Addr, options: opt}
+	for i, m := range masters {
+		specs[i] = spec{Master: m, addresses: m.Addresses()}
 	}
-	return connect("open", config, specs)
+	c, err := connect("open", config, specs)
+	if err != nil {
+		return nil, err
+	}
+	c.warnSettings(s.Warnings(masters))
+	return c, nil
 }
 
 // spec is a master that has no connection yet.
 type spec struct {
-	client  redis.UniversalClient // nil: there are only options
-	address string                // "" if it cannot be known
-	options *redis.Options        // nil: the client is used as it is
+	env.Master                       // zero: client is used as it is
+	client     redis.UniversalClient // the user's; nil for a URL
+	addresses  []string              // as far as they are known
 }
 
 // isWatched reports whether a Sentinel tells where the master is.
-func (s spec) isWatched() bool { return s.options != nil && s.address == "" }
+func (s spec) isWatched() bool {
+	return s.Sentinel != nil || s.Server != nil && s.Server.Addr == redisnode.FailoverAddr
+}
+
+// isSlotted reports whether the master is or may be a cluster.
+func (s spec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
 
 // specOf returns the spec for a user's client, or says why it cannot be used.
 func specOf(c redis.UniversalClient) (s spec, problem string) {
@@ -94,10 +115,9 @@ func specOf(c redis.UniversalClient) (s spec, problem string) {
 	}
 	switch c := c.(type) {
 	case *redis.Client:
-		opt := c.Options()
-		s = spec{client: c, options: opt}
-		if opt.Addr != redisnode.FailoverAddr {
-			s.address = opt.Network + ":" + opt.Addr
+		s = spec{Master: env.Master{Server: c.Options()}, client: c}
+		if !s.isWatched() {
+			s.addresses = s.Addresses()
 		}
 		return s, ""
 	case *redis.Ring:
@@ -114,36 +134,43 @@ func connect(op string, config *clientConfig, specs []spec) (*Client, error) {
 	}
 	for i, a := range specs {
 		for j, b := range specs[:i] {
+			shared := slices.IndexFunc(a.addresses, func(addr string) bool { return slices.Contains(b.addresses, addr) })
 			switch {
 			case a.client != nil && same(a.client, b.client):
 				return nil, invalid(op, "", "masters %d and %d are the same client; pass one client for each master", j+1, i+1)
-			case a.address != "" && a.address == b.address:
-				return nil, invalid(op, "", "masters %d and %d have the same address %s; pass each master once", j+1, i+1, a.options.Addr)
+			case shared >= 0:
+				return nil, invalid(op, "", "masters %d and %d have the same address %s; pass each master once", j+1, i+1, a.addresses[shared])
 			}
 		}
 	}
-	slotted := slices.ContainsFunc(specs, func(s spec) bool { return s.options == nil })
+	slotted := slices.ContainsFunc(specs, spec.isSlotted)
 	var lag time.Duration
 	if slices.ContainsFunc(specs, spec.isWatched) {
 		lag = redisnode.FailoverLag + config.timeout()
 	}
 	config.setGuard(len(specs), slotted, lag)
-	fleet := redisnode.Fleet{Guard: config.guard, Blind: config.warnBlind}
+	config.fleet = redisnode.Fleet{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
 	nodes := make([]node.Node, len(specs))
 	for i, s := range specs {
-		nodes[i] = s.open(i, config, &fleet)
+		nodes[i] = s.open(i, &config.fleet, config.timeout())
 	}
 	return newClient(config, nodes, drift.System{}, slotted), nil
 }
 
-func (s spec) open(i int, config *clientConfig, fleet *redisnode.Fleet) node.Node {
+func (s spec) open(i int, fleet *redisnode.Fleet, timeout time.Duration) *redisnode.Node {
 	switch {
-	case s.options == nil:
-		return redisnode.Over("master "+strconv.Itoa(i+1), s.client, config.timeout())
+	case s.Sentinel != nil || s.Cluster != nil:
+		client := s.NewClient(timeout)
+		viaClient, _ := specOf(client)
+		n := viaClient.open(i, fleet, timeout)
+		n.Own(client)
+		return n
+	case s.isSlotted():
+		return fleet.Over("master "+strconv.Itoa(i+1), s.client, timeout)
 	case s.isWatched():
-		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.options, config.timeout())
+		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
 	default:
-		return fleet.Open(s.options.Addr, s.options, config.timeout())
+		return fleet.Open(s.Server.Addr, s.Server, timeout)
 	}
 }
 

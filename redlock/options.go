@@ -16,6 +16,7 @@ import (
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
 // Limits and defaults of the settings.
@@ -61,11 +62,13 @@ type clientConfig struct {
 	lock        lockConfig
 	prefix      string
 	driftFactor float64
-	nodeTimeout time.Duration // 0: depends on the TTL
-	guarded     *bool         // from WithRestartGuard; nil: on if there are enough masters
-	guard       *node.Guard   // from setGuard
-	blind, long sync.Once     // for warnBlind and warnLong
-	maxTTL      time.Duration // 0: the guard is off
+	nodeTimeout time.Duration   // 0: depends on the TTL
+	guarded     *bool           // from WithRestartGuard; nil: on if there are enough masters
+	guard       *node.Guard     // from setGuard
+	fleet       redisnode.Fleet // from connect
+	unguarded   sync.Map        // the reasons that warnUnguarded has logged
+	long        sync.Once       // for warnLong
+	maxTTL      time.Duration   // 0: the guard is off
 	label       string
 	logger      *slog.Logger // nil: slog.Default()
 	observers   []Observer
@@ -203,6 +206,7 @@ func WithFenceIdleTTL(d time.Duration) Option {
 
 // WithKeyPrefix sets what the keys on the masters begin with. The key of a lock is PREFIX:NAME. If the prefix is "", it
 // is just NAME, as other Redlock libraries have it. Default "lock". All clients that share locks need the same prefix.
+// Leave out the colon: "x:" yields x::NAME, and a warning in the log.
 func WithKeyPrefix(prefix string) ClientOption {
 	return clientOption(func(c *clientConfig) { c.prefix = prefix })
 }
@@ -260,7 +264,7 @@ func ownLabel() string {
 //   - a master does not vote (and why), or votes again. If that changes often, it is logged once a minute.
 //   - there is no quorum, so nothing can be locked, or there is one again.
 //   - a lease was lost.
-//   - the number of masters is even.
+//   - the number of masters is even, an address or the key prefix looks mistaken, or the restart guard cannot work.
 //
 // Names of locks are attributes. Holder ids and passwords are never logged. Nobody waits for the logger, except
 // Shutdown for up to two seconds.

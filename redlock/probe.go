@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/quorum"
 )
 
@@ -19,6 +20,7 @@ type NodeHealth struct {
 	Latency    time.Duration // the time of a round trip
 	Skew       time.Duration // by how much its clock is ahead of yours, to within half of Latency
 	Silent     time.Duration // how long it will not vote, as it may have forgotten locks; see WithRestartGuard
+	Slotted    bool          // it is treated as a cluster: a group needs a hash tag, and the restart guard is off
 	ID         string        // of the server process: if two masters have the same one, they are one server
 	Role       string        // master or slave
 	Mode       string        // standalone, cluster or sentinel
@@ -49,7 +51,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	}
 	defer c.engine.Leave()
 	guard := c.config.guard
-	if !guard.IsOn() { // then show how clients with the guard see the masters, if WithMaxTTL is known
+	if !guard.IsOn() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
 		guard = node.NewGuard(c.config.prefix, c.config.maxTTL)
 	}
 	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: c.clock.Now().Wall.UnixMicro()}
@@ -78,7 +80,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		if fresh { // the first client lets all of them vote
 			all[i].Silent = 0
 		}
-		all[i].Node = c.engine.Nodes()[i].String()
+		all[i].describe(c.engine.Nodes()[i])
 		voting[i] = all[i].Votes()
 	}
 	if quorum.Most(voting) {
@@ -89,6 +91,17 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		err.Votes = append(err.Votes, all[i].vote())
 	}
 	return all, err
+}
+
+// describe adds the name of n, and what its login has found.
+func (h *NodeHealth) describe(n node.Node) {
+	if server, ok := n.(*redisnode.Node); ok && h.Err == nil {
+		h.Slotted = server.SlotMode() == redisnode.AllSlots
+		if server.SlotMode() == redisnode.SomeSlots { // it happens to own the slot of the probe
+			*h = NodeHealth{Err: redisnode.ErrShard}
+		}
+	}
+	h.Node = n.String()
 }
 
 // vote says whether the master votes, and if not, why.

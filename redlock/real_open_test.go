@@ -370,6 +370,8 @@ func TestURLsThatAreNoneAreRefusedWithoutTheirPasswords(t *testing.T) {
 		{[]string{"redis://u:p@a/hunter2@h"}, "malformed URL"},
 		{[]string{"redis://h?password=hunter2"}, "malformed URL"},
 		{[]string{"redis://h:6379", "redis://other:hunter2@h:6379/1"}, "same address h:6379"},
+		{[]string{"redis+cluster://a:1?addr=b:2", "redis+cluster://b:2"}, "same address b:2"},
+		{[]string{"redis+sentinel://a:1?master_name=m", "redis+sentinel://a:1/2?master_name=m"}, "same address a:1/m"},
 	} {
 		c, err := redlock.Open(tt.urls)
 		if c != nil {
@@ -402,7 +404,7 @@ func TestAnEvenNumberOfNodesIsWarnedOfOnce(t *testing.T) {
 
 // FuzzOpen: whatever is given for a URL, there is a client or a clear error, never a panic, never a password.
 func FuzzOpen(f *testing.F) {
-	for _, s := range []string{"redis://h", "rediss://u:p@h:1/2", "unix:///s?db=1", "redis://:@", "://", "redis://[::1]:1", "redis://h?x=y"} {
+	for _, s := range []string{"redis://h", "rediss://u:p@h:1/2", "unix:///s?db=1", "redis://:@", "://", "redis://[::1]:1", "redis://h?x=y", "h:1", "redis+cluster://:p@h", "redis+sentinel://:p@h:1?master_name=m"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, url string) {

@@ -1,11 +1,15 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -50,8 +54,8 @@ var complaints = []struct {
 	{finding{true, "is a replica", "It cannot take locks, and it may not know the latest ones of its master.", "Use masters that are independent of each other."}, func(h redlock.NodeHealth) bool {
 		return h.Role == "slave" || says(h.Err, "READONLY")
 	}},
-	{finding{true, "is a shard of a Redis Cluster", "Each shard has its own keys, so two of them never vote on the same lock.", "Use independent masters. In Go, a whole cluster can be one master: see redlock.New."}, func(h redlock.NodeHealth) bool {
-		return h.Mode == "cluster" || says(h.Err, "MOVED", "CLUSTERDOWN")
+	{finding{true, "is a shard of a Redis Cluster", "Each shard has its own keys, so two of them never vote on the same lock.", "Use independent masters. A whole cluster that is up can be one master: redis+cluster://host:port."}, func(h redlock.NodeHealth) bool {
+		return errors.Is(h.Err, redisnode.ErrShard) || says(h.Err, "MOVED", "CLUSTERDOWN")
 	}},
 	{finding{true, "refuses the user or the password", "It cannot vote, and locks need a majority of the masters.", "Check both in the master's URL. Special characters must be percent-encoded."}, func(h redlock.NodeHealth) bool {
 		return says(h.Err, "NOAUTH", "WRONGPASS")
@@ -63,10 +67,13 @@ var complaints = []struct {
 		return h.Err != nil
 	}},
 	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, func(h redlock.NodeHealth) bool {
-		return h.Eviction != "" && h.Eviction != "noeviction"
+		return evicts(h)
 	}},
-	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info."}, func(h redlock.NodeHealth) bool {
-		return h.ID == ""
+	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info, if the server has that command."}, func(h redlock.NodeHealth) bool {
+		return h.ID == "" && h.Version == ""
+	}},
+	{finding{false, "reports no run_id", "Its restarts cannot be detected, so the restart guard does not cover it.", "Make it persist every write, or keep it down for the longest TTL after a crash."}, func(h redlock.NodeHealth) bool {
+		return h.ID == "" && h.Version != ""
 	}},
 	{finding{false, "does not vote yet", "It has restarted or lost its data, so it may have forgotten locks.", "Restart no other master until redlock doctor --wait 3m succeeds. If it takes over twice --max-ttl, see Restarts in docs/operations.md."}, func(h redlock.NodeHealth) bool {
 		return h.Silent > 0
@@ -126,3 +133,30 @@ func diagnose(nodes []redlock.NodeHealth) (all []finding) {
 	}
 	return all
 }
+
+// diagnoseSettings returns the problems of the settings.
+func (f *fleet) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
+	for _, w := range append(f.Warnings(f.masters), env.PrefixWarnings(f.Prefix)...) {
+		all = append(all, finding{false, w.Problem, w.Consequence, w.Advice})
+	}
+	if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }); i >= 0 && f.wantsGuard() {
+		all = append(all, finding{
+			false, "the restart guard is off, because " + nodes[i].Node + " checks hash slots",
+			"A master that has lost its data votes at once, so a lock can be granted twice.",
+			"Check fencing tokens, and set " + env.RestartGuard + "=off to accept this.",
+		})
+	}
+	return all
+}
+
+// fenceNote is no finding, so it leaves the exit code alone.
+const fenceNote = `note: each lock name leaves a fence counter for 7 days
+  On a Redis that also holds other data, many distinct names can fill the memory or evict a cache.
+  If names are rarely reused, set redlock.WithFenceIdleTTL(time.Hour) in your services.`
+
+// mayBeShared reports whether the masters look like servers that were not set up for locks alone.
+func mayBeShared(nodes []redlock.NodeHealth) bool {
+	return len(nodes) == 1 && nodes[0].Err == nil || slices.ContainsFunc(nodes, evicts)
+}
+
+func evicts(h redlock.NodeHealth) bool { return h.Eviction != "" && h.Eviction != "noeviction" }

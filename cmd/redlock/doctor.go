@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -111,7 +112,7 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 		return lockError(err, exitNotAcquired)
 	}
 	f.try(ctx, client, nodes)
-	findings := diagnose(nodes)
+	findings := append(diagnose(nodes), f.diagnoseSettings(nodes)...)
 	if err != nil {
 		findings = append(findings, finding{true, "too few masters vote", "Nothing can be locked until a majority does.", "See what is said of each master."})
 	}
@@ -123,6 +124,9 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 			word, worst = "FAILURE", exitFailures
 		}
 		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, x.what, x.why, strings.ReplaceAll(x.advice, minimalRights, rights(f.Prefix)))
+	}
+	if mayBeShared(nodes) {
+		fmt.Fprintln(out, fenceNote)
 	}
 	if worst > 0 {
 		return &exitError{code: worst}
@@ -150,20 +154,20 @@ func (f *fleet) try(ctx context.Context, client *redlock.Client, nodes []redlock
 			}
 		}
 	}
-	for i, opt := range f.masters {
+	for i, m := range f.masters {
 		if nodes[i].Err == nil {
-			note(i, f.listen(ctx, opt))
+			note(i, f.listen(ctx, m))
 		}
 	}
 }
 
 // listen subscribes and publishes, as clients do while they wait for a lock.
-func (f *fleet) listen(ctx context.Context, opt *redis.Options) error {
+func (f *fleet) listen(ctx context.Context, m env.Master) error {
 	channel := "redlock:calls:doctor"
 	if f.Prefix != "" {
 		channel = f.Prefix + ":" + channel
 	}
-	c := redis.NewClient(opt)
+	c := m.NewClient(f.NodeTimeout)
 	defer func() { _ = c.Close() }()
 	messages := c.Subscribe(ctx, channel)
 	defer func() { _ = messages.Close() }()

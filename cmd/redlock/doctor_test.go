@@ -113,12 +113,13 @@ func TestTheDoctorNamesTheRightsForThePrefix(t *testing.T) {
 // What no server here can be: an old one, and one that restarted a moment ago.
 func TestTheDiagnosisOfWhatNodesTell(t *testing.T) {
 	healthy := redlock.NodeHealth{Node: "n", ID: "1", Role: "master", Version: "7.0.15", Eviction: "noeviction", AppendOnly: true}
-	old, silent := healthy, healthy
+	old, silent, anonymous := healthy, healthy, healthy
+	anonymous.ID = ""
 	old.Version, silent.Silent = "5.0.14", time.Second
 	for _, tt := range []struct {
 		of   redlock.NodeHealth
 		want string
-	}{{healthy, ""}, {old, "n runs a version below 6"}, {silent, "n does not vote yet"}} {
+	}{{healthy, ""}, {old, "n runs a version below 6"}, {silent, "n does not vote yet"}, {anonymous, "n reports no run_id"}} {
 		found := diagnose([]redlock.NodeHealth{tt.of})
 		if tt.want == "" && len(found) > 0 || tt.want != "" && (len(found) != 1 || found[0].what != tt.want || found[0].fails) {
 			t.Errorf("%+v, want %q", found, tt.want)
@@ -131,4 +132,24 @@ func TestTheDoctorPrintsTheDocumentedRights(t *testing.T) {
 	if err != nil || !strings.Contains(string(page), minimalRights+"\n") {
 		t.Errorf("docs/operations.md has other rights than the doctor prints: %v", err)
 	}
+}
+
+func TestDoctor_WarnsOfSettings(t *testing.T) {
+	_, port, _ := strings.Cut(redistest.Start(t, 1)[0].Addr, ":")
+	t.Setenv(nodesVariable, "redis://:"+port+",")
+	tells(t, exitWarnings, `(?s)empty entry.*has no host.*x::NAME.*note: .*WithFenceIdleTTL`, "doctor", "--key-prefix", "x:")
+}
+
+func TestDoctor_AgreesWithRunOnEveryTopology(t *testing.T) {
+	endpoint, _ := redistest.StartCluster(t, 1)
+	servers := redistest.Start(t, 2)
+	sentinel, _ := redistest.StartSentinel(t, servers[0])
+	for _, scheme := range []string{"redis://", "redis+cluster://"} {
+		t.Setenv(nodesVariable, servers[1].Addr+" redis+sentinel://"+sentinel+"?master_name=m0 "+scheme+endpoint[0].Addr)
+		tells(t, exitWarnings, "the restart guard is off, because .* checks hash slots", "doctor")
+		tells(t, 0, "^$", "run", "--wait", "0", "job", "--", "true")
+	}
+	t.Setenv(nodesVariable, endpoint[0].Addr)
+	endpoint[0].DB.Set(t.Context(), "lock:stuck", "holder", 0)
+	tells(t, 0, "lock is released", "release", "--yes", "stuck")
 }

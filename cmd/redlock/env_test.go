@@ -5,6 +5,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redquorum/locks/internal/redistest"
 	"github.com/redquorum/locks/redlock"
@@ -48,6 +49,8 @@ func TestAFlagWinsOverItsVariable(t *testing.T) {
 		{"REDLOCK_NODE_TIMEOUT", "1ms", "--node-timeout 2ms", "--node-timeout 2ms is too short"},
 		{"REDLOCK_NODES", `"` + three + `"`, "", "REDLOCK_NODES stands in quotes"},
 		{"REDLOCK_NODES", `"` + three + `"`, "--node redis://a --node redis://a", "same address"},
+		{"REDLOCK_RESTART_GUARD", "maybe", "", `REDLOCK_RESTART_GUARD is "maybe": use on, off or auto`},
+		{"REDLOCK_RESTART_GUARD", "off", "--restart-guard on --node a:1", "--restart-guard is on, but"},
 		{"REDLOCK_TLS_CA", "/none", "", "REDLOCK_TLS_CA: open /none: "},
 		{"REDLOCK_TLS_CA", "/none", "--tls-ca /other", "--tls-ca: open /other: "},
 		{"REDLOCK_TLS_CERT", "/none", "--tls-key /other", "REDLOCK_TLS_CERT (/none) and --tls-key (/other): open /none: "},
@@ -82,4 +85,18 @@ func TestTheCommandWithCertificatesUserAndPassword(t *testing.T) {
 	if out := r.stdout.String(); strings.Contains(out, "REDLOCK_PASSWORD") || !strings.Contains(out, "REDLOCK_KEY_PREFIX=jobs\n") {
 		t.Errorf("the command's environment: %s", out)
 	}
+}
+
+func TestRestartGuard_SetByFlagOrVariable(t *testing.T) {
+	servers, client := fleetUnderTest(t)
+	lockIt(t, client.Mutex("held", redlock.WithTTL(time.Minute)))
+	tells(t, 0, "masters vote", "doctor", "--wait", "30s")
+	for _, s := range servers[1:] {
+		s.DB.FlushAll(t.Context())
+	}
+	t.Setenv("REDLOCK_RESTART_GUARD", "false")
+	tells(t, exitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "0", "job", "--", "true")
+	tells(t, exitFailures, "too few masters vote", "doctor", "--restart-guard", "auto")
+	tells(t, 0, "", "run", "--wait", "0", "job", "--", "true")
+	tells(t, exitWarnings, "append-only", "doctor")
 }

@@ -6,7 +6,14 @@ const environmentHelp = `
 Settings that your services need too can come from the environment: --key-prefix
 from REDLOCK_KEY_PREFIX, --tls-ca from REDLOCK_TLS_CA, and so on. A flag wins over
 its variable. REDLOCK_USER and REDLOCK_PASSWORD are for masters without a password
-in their URL.`
+in their URL.
+
+A master is one of these; for TLS, replace redis with rediss:
+  host:port
+  redis://[user:password@]host[:port][/db]    (or valkey://)
+  unix:///path
+  redis+sentinel://host:port[/db]?master_name=NAME[&addr=host:port]...
+  redis+cluster://[user:password@]host:port[?addr=host:port]`
 
 const runUse = "run [flags] NAME... -- CMD [ARG...]"
 

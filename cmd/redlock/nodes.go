@@ -22,19 +22,20 @@ const nodesVariable = env.Nodes
 // fleet has the masters that a command uses, and the settings that all their users must share.
 type fleet struct {
 	env.Settings
-	masters []*redis.Options
+	masters []env.Master
 }
 
 func (f *fleet) register(cmd *cobra.Command) {
 	cmd.Long += environmentHelp
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.URLs, "node", nil, "`URL` of a master, redis://[user:password@]host[:port][/db]; repeat it for each master (default: $"+nodesVariable+", separated by commas)")
+	flags.StringArrayVar(&f.URLs, "node", nil, "`URL` of a master, or its host:port; repeat it for each master (default: $"+nodesVariable+", separated by commas or white space)")
 	flags.DurationVar(&f.NodeTimeout, "node-timeout", 0, "how long a master may take to answer (default: a tenth of the TTL, at most 500ms)")
 	flags.StringVar(&f.Prefix, "key-prefix", "lock", "prefix of the locks' keys, the same as in your services; \"\" for locks of other libraries")
 	flags.StringVar(&f.CA, "tls-ca", "", "`FILE` with the certificates to trust (default: the system's)")
 	flags.StringVar(&f.Cert, "tls-cert", "", "`FILE` with the client's certificate")
 	flags.StringVar(&f.Key, "tls-key", "", "`FILE` with the key of --tls-cert")
-	for _, name := range []string{"node", "node-timeout", "key-prefix"} {
+	flags.Var(&f.RestartGuard, "restart-guard", "keep a restarted master from voting until its locks have ended (default: on with 3 masters or more)")
+	for _, name := range []string{"node", "restart-guard", "node-timeout", "key-prefix"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
 	}
 	f.MaxTTL = time.Minute // unless the flag or the variable is set
@@ -65,8 +66,15 @@ func (f *fleet) find() error {
 		return tooShort(f.Name("REDLOCK_NODE_TIMEOUT"), f.NodeTimeout)
 	case f.MaxTTL < redlock.MinDuration:
 		return tooShort(f.Name("REDLOCK_MAX_TTL"), f.MaxTTL)
+	case f.RestartGuard == env.On && len(f.URLs) == 1:
+		return usageError("%s is on, but the restart guard needs more than one master", f.Name(env.RestartGuard))
 	}
 	return nil
+}
+
+// wantsGuard reports whether these settings ask for the restart guard.
+func (f *fleet) wantsGuard() bool {
+	return f.RestartGuard == env.On || f.RestartGuard == env.Auto && len(f.URLs) >= 3
 }
 
 // look opens a client that changes nothing on the masters. It has no restart guard, as the masters must not hear of a
@@ -77,8 +85,8 @@ func (f *fleet) look() (*redlock.Client, error) {
 
 func (f *fleet) open(opts ...redlock.ClientOption) (*redlock.Client, error) {
 	s := f.Settings
-	if len(s.URLs) < 3 {
-		s.MaxTTL = 0 // with so few masters, nobody has the restart guard
+	if !f.wantsGuard() {
+		s.MaxTTL = 0 // otherwise Health would report quarantines that do not apply
 	}
 	client, err := redlock.OpenWith(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...) // the command prints its errors itself
 	if err != nil {

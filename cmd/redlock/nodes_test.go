@@ -9,22 +9,22 @@ const percentHint = "percent-encode special characters in the user and password"
 
 // A malformed URL is refused without being shown, whatever is wrong with it.
 func TestPasswordsAreNotShown(t *testing.T) {
-	for _, url := range []string{
-		"redis://user:secret@host:port",
-		"redis://user:sec/secret@host",
-		"redis://user:p@secret/secret@host",
-		"http://user:secret@host",
-		"user:secret@host",
-		"secret",
-		"redis://host?password=secret",
-		"redis://user:sec ret%secret@host",
-		"redis://user:\x01secret@host",
-		"redis://user:12#secret@host",
-		"redis://host,redis://user:secret@host",
+	for url, cause := range map[string]string{
+		"redis://user:secret@host:port":         "port is not a number",
+		"redis://user:sec/secret@host":          percentHint,
+		"redis://user:p@secret/secret@host":     percentHint,
+		"http://user:secret@host":               "unknown scheme",
+		"user:secret@host":                      "no scheme",
+		"secret":                                "no scheme",
+		"redis://host?password=secret":          "before the host",
+		"redis://user:sec ret%secret@host":      percentHint,
+		"redis://user:\x01secret@host":          percentHint,
+		"redis://user:12#secret@host":           percentHint,
+		"redis://host,redis://user:secret@host": "its own URL",
 	} {
 		code, stdout, stderr := inProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
 		if code != exitUsage || strings.Contains(stdout+stderr, "secret") || !strings.Contains(stderr, "master 2 of 2 has a malformed URL") ||
-			!strings.Contains(stderr, percentHint) || strings.Contains(stderr, "commas") {
+			!strings.Contains(stderr, cause) || strings.Contains(stderr, "commas") {
 			t.Errorf("%s: exit code %d, stdout %q, stderr %q", url, code, stdout, stderr)
 		}
 	}

@@ -19,18 +19,21 @@ type Settings struct {
 	TTL            time.Duration
 	MaxTTL         time.Duration
 	NodeTimeout    time.Duration
+	RestartGuard   Switch
 
-	Name   func(variable string) string // returns the flag that is used instead of a variable, or the variable itself; nil: there are no flags
-	listed bool                         // the URLs come from the variable
+	Name     func(variable string) string // returns the flag that is used instead of a variable, or the variable itself; nil: there are no flags
+	listed   bool                         // the URLs come from the variable
+	hasEmpty bool                         // the variable has an empty entry
 }
 
 // The variables that others need to know by name.
 const (
-	Nodes    = "REDLOCK_NODES"
-	Password = "REDLOCK_PASSWORD"
-	tlsCA    = "REDLOCK_TLS_CA"
-	tlsCert  = "REDLOCK_TLS_CERT"
-	tlsKey   = "REDLOCK_TLS_KEY"
+	Nodes        = "REDLOCK_NODES"
+	Password     = "REDLOCK_PASSWORD"
+	RestartGuard = "REDLOCK_RESTART_GUARD"
+	tlsCA        = "REDLOCK_TLS_CA"
+	tlsCert      = "REDLOCK_TLS_CERT"
+	tlsKey       = "REDLOCK_TLS_KEY"
 )
 
 type variable struct {
@@ -51,6 +54,7 @@ func (s *Settings) variables() []variable {
 		{"REDLOCK_TTL", &s.TTL},
 		{"REDLOCK_MAX_TTL", &s.MaxTTL},
 		{"REDLOCK_NODE_TIMEOUT", &s.NodeTimeout},
+		{RestartGuard, &s.RestartGuard},
 	}
 }
 
@@ -76,10 +80,10 @@ func (s *Settings) Read() error {
 			*field = d
 		case *[]string:
 			s.listed = true
-			for part := range strings.SplitSeq(text, ",") {
-				if part = strings.TrimSpace(part); part != "" {
-					*field = append(*field, part)
-				}
+			*field, s.hasEmpty = splitList(text)
+		case *Switch:
+			if err := field.Set(text); err != nil {
+				return fmt.Errorf("%s is %q: %w", v.name, text, err)
 			}
 		}
 	}

@@ -15,7 +15,10 @@ import (
 func TestWhiteSpaceCountsForNothing(t *testing.T) {
 	for _, v := range (&Settings{}).variables() {
 		text := "5s"
-		if v.name == Nodes {
+		switch v.name {
+		case RestartGuard:
+			text = "off"
+		case Nodes:
 			text = " redis://a, redis://b:1/2 ,,unix:///tmp/s "
 		}
 		t.Setenv(v.name, " "+text+"\r\n")
@@ -64,7 +67,7 @@ func TestThePasswordIsForURLsWithoutOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, want := range []string{"locker a/b#c?d%e,f", "own a/b#c?d%e,f", "own secret", " secret"} {
-		if got := masters[i].Username + " " + masters[i].Password; got != want {
+		if got := masters[i].Server.Username + " " + masters[i].Server.Password; got != want {
 			t.Errorf("%s: %q, want %q", s.URLs[i], got, want)
 		}
 	}

@@ -6,55 +6,98 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
-	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// Masters returns how to connect to each master. It fails for a malformed URL, and for certificates that cannot be
-// used.
-//
-// The error never shows a malformed URL, as nobody can tell which part of it is the password. No master's URL needs a
-// #, so a # must be part of a password. The rest of that password would be cut off, so such a URL is refused too.
-func (s *Settings) Masters() ([]*redis.Options, error) {
+// Master says how to connect to one master. Exactly one of its options is set.
+type Master struct {
+	Server   *redis.Options
+	Sentinel *redis.FailoverOptions
+	Cluster  *redis.ClusterOptions
+
+	lacksHost bool
+}
+
+// Masters returns how to connect to each master. It fails for a malformed address, which it never shows, and for
+// certificates that cannot be used.
+func (s *Settings) Masters() ([]Master, error) {
 	secure, err := s.certificates()
 	if err != nil {
 		return nil, err
 	}
-	masters := make([]*redis.Options, len(s.URLs))
-	for i, u := range s.URLs {
-		opt, err := redis.ParseURL(u)
+	masters := make([]Master, len(s.URLs))
+	for i, address := range s.URLs {
+		m, err := parseAddress(address)
+		if s.isStraySeed(i) {
+			err = fmt.Errorf("%w; for a separate master, add redis://", errSeeds)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("master %d of %d has a malformed URL (not shown, as it may contain a password): %w",
+				i+1, len(s.URLs), cmp.Or(s.listError(i), err))
+		}
+		user, password, config := m.security()
 		switch {
-		case err != nil || strings.Contains(u, "#"):
-			return nil, fmt.Errorf("master %d of %d has a malformed URL (not shown, as it may contain a password): write redis://[user:password@]host[:port][/db]; %s",
-				i+1, len(s.URLs), s.hint())
-		case secure != nil && opt.TLSConfig == nil:
+		case secure != nil && config == nil:
 			return nil, fmt.Errorf("you have set TLS certificates, but the URL of master %d of %d is not for TLS: begin it with rediss://", i+1, len(s.URLs))
 		case secure != nil:
-			opt.TLSConfig.RootCAs, opt.TLSConfig.GetClientCertificate = secure.RootCAs, secure.GetClientCertificate
+			config.RootCAs, config.GetClientCertificate = secure.RootCAs, secure.GetClientCertificate
 		}
-		if opt.Password == "" {
-			opt.Username, opt.Password = cmp.Or(opt.Username, s.User), s.Password
+		if *password == "" {
+			*user, *password = cmp.Or(*user, s.User), s.Password
 		}
-		masters[i] = opt
+		masters[i] = m
 	}
 	return masters, nil
 }
 
-// hint says what is probably wrong with a malformed URL.
-func (s *Settings) hint() string {
-	hint := "percent-encode special characters in the user and password"
-	for _, u := range s.URLs {
-		switch n := strings.Count(u, "://"); {
-		case quoted(u):
-			return "remove the quotes around the URL"
-		case s.listed && n != 1: // a comma in a password splits a URL in two, and one part has no scheme
-			return hint + "; " + Nodes + " is split at commas, so write a comma in a password as %2C"
-		case n > 1:
-			return hint + "; give each master its own URL"
-		}
+// security returns the fields that the environment can complete.
+func (m Master) security() (user, password *string, config *tls.Config) {
+	switch {
+	case m.Sentinel != nil:
+		return &m.Sentinel.Username, &m.Sentinel.Password, m.Sentinel.TLSConfig
+	case m.Cluster != nil:
+		return &m.Cluster.Username, &m.Cluster.Password, m.Cluster.TLSConfig
+	default:
+		return &m.Server.Username, &m.Server.Password, m.Server.TLSConfig
 	}
-	return hint
+}
+
+// Addresses returns what identifies m: two masters that share an address are the same.
+func (m Master) Addresses() (addresses []string) {
+	switch {
+	case m.Sentinel != nil:
+		for _, addr := range m.Sentinel.SentinelAddrs {
+			addresses = append(addresses, addr+"/"+m.Sentinel.MasterName)
+		}
+		return addresses
+	case m.Cluster != nil:
+		return m.Cluster.Addrs
+	default:
+		return []string{m.Server.Addr}
+	}
+}
+
+// NewClient returns a client for m, which the caller must close. timeout limits replies of Sentinels and cluster nodes,
+// unless the URL does; 0 means the default of go-redis.
+func (m Master) NewClient(timeout time.Duration) redis.UniversalClient {
+	switch {
+	case m.Sentinel != nil:
+		opt := *m.Sentinel
+		opt.ReadTimeout = cmp.Or(opt.ReadTimeout, timeout)
+		return redis.NewFailoverClient(&opt)
+	case m.Cluster != nil:
+		opt := *m.Cluster
+		opt.ReadTimeout, opt.ContextTimeoutEnabled = cmp.Or(opt.ReadTimeout, timeout), true
+		opt.MaintNotificationsConfig = &maintnotifications.Config{ // they would relax the timeouts
+			Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone,
+		}
+		return redis.NewClusterClient(&opt)
+	default:
+		return redis.NewClient(m.Server)
+	}
 }
 
 // certificates returns the TLS settings from the files, or nil if there are no files.

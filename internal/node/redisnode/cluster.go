@@ -72,13 +72,13 @@ func (n *Node) masterOf(ctx context.Context, c *node.Call) (string, error) {
 type pipeline struct {
 	redis.Pipeliner
 	ctx     context.Context
-	limit   time.Duration
+	node    *Node
 	sent    []command
 	replies chan command
 }
 
 func (n *Node) pipeline(ctx context.Context) (conn, error) {
-	return &pipeline{Pipeliner: n.client.Pipeline(), ctx: ctx, limit: n.lane.limit, replies: make(chan command, maxFlight)}, nil
+	return &pipeline{Pipeliner: n.client.Pipeline(), ctx: ctx, node: n, replies: make(chan command, maxFlight)}, nil
 }
 
 // Send copies the arguments, as a user's hook may keep the command.
@@ -90,7 +90,7 @@ func (p *pipeline) Send(name string, args ...any) error {
 
 // Flush runs the commands. The client's own limits and retries may take very long.
 func (p *pipeline) Flush() error {
-	ctx, cancel := context.WithTimeout(p.ctx, p.limit)
+	ctx, cancel := context.WithTimeout(p.ctx, p.node.lane.limit)
 	defer cancel()
 	_, err := p.Exec(ctx)
 	for _, cmd := range p.sent {
@@ -110,7 +110,7 @@ func (p *pipeline) Receive() (any, error) {
 	if errors.Is(err, redis.Nil) {
 		return nil, nil //nolint:nilnil // as redigo does
 	}
-	return reply, err
+	return reply, p.node.explain(err)
 }
 
 // SetReadDeadline does nothing, as Flush has a limit.

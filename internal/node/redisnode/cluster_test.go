@@ -1,8 +1,12 @@
 package redisnode
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -89,5 +93,45 @@ func TestOnlyOneWaiterIsCalledInACluster(t *testing.T) {
 		if called := s.Calls("publish"); called != want {
 			t.Errorf("%d waiters were called, want %d", called, want)
 		}
+	}
+}
+
+// lossyConn loses the reply to INCR.
+type lossyConn struct {
+	net.Conn
+	lose bool
+}
+
+func (c *lossyConn) Write(p []byte) (int, error) {
+	c.lose = bytes.Contains(p, []byte("INCR"))
+	return c.Conn.Write(p)
+}
+
+func (c *lossyConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.lose {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+// A silent retry would hide that the first command is in doubt. This sets the minimum version of go-redis.
+func TestPipeline_ClusterClientDoesNotRetry(t *testing.T) {
+	servers, _ := redistest.StartCluster(t, 1)
+	client := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{servers[0].Addr},
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return &lossyConn{Conn: conn}, err
+		},
+	})
+	defer client.Close()
+	p, err := serve(t, Over("cluster", client, limit)).pipeline(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(p.Send("INCR", "runs"), p.Flush())
+	if runs := servers[0].DB.Get(t.Context(), "runs").Val(); runs != "1" || err == nil {
+		t.Errorf("ran %s times with error %v, want once with an error", runs, err)
 	}
 }

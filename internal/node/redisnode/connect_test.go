@@ -1,7 +1,6 @@
 package redisnode
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -153,7 +152,7 @@ func TestEveryOptionOfGoRedisIsKnown(t *testing.T) {
 	}
 }
 
-// Each step of a connection may take the full limit: TCP, TLS, and each command of the handshake.
+// Each step of a connection may take the full limit: TCP, TLS, and each round trip of the handshake.
 func TestADistantServerIsReached(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // has a certificate
 	defer web.Close()
@@ -217,11 +216,15 @@ var handshakeReplies = map[string]string{
 func distant(conn net.Conn, step time.Duration) {
 	defer conn.Close()
 	time.Sleep(step)
-	for in := bufio.NewScanner(conn); in.Scan(); {
-		answer := handshakeReplies[strings.ToLower(in.Text())]
-		if answer != "" {
+	buf := make([]byte, 64<<10)
+	for n, err := conn.Read(buf); err == nil; n, err = conn.Read(buf) {
+		var replies strings.Builder // to one pipeline
+		for word := range strings.SplitSeq(string(buf[:n]), "\r\n") {
+			replies.WriteString(handshakeReplies[strings.ToLower(word)])
+		}
+		if replies.Len() > 0 {
 			time.Sleep(step)
-			_, _ = io.WriteString(conn, answer)
+			_, _ = io.WriteString(conn, replies.String())
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http/httptrace"
 	"net/netip"
@@ -79,6 +80,10 @@ func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDeadlines(conn); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
 	// Linger 0: when the connection is closed, the system drops what it has not sent yet. Otherwise it could deliver an
 	// abandoned operation minutes later.
 	plain := conn
@@ -103,6 +108,16 @@ func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 		return nil, err
 	}
 	return t, nil
+}
+
+// checkDeadlines rejects connections without deadlines, such as SSH channels: a hung master would go unnoticed.
+func checkDeadlines(conn net.Conn) error {
+	err := conn.SetReadDeadline(time.Time{})
+	if err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) {
+		return err
+	}
+	return unfitError(fmt.Sprintf("a Dialer whose connections have no deadlines is not supported (%v): "+
+		"forward a local port instead", err))
 }
 
 type dialled struct {

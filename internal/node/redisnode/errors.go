@@ -2,6 +2,7 @@ package redisnode
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -31,4 +32,35 @@ func fromServer(err error) (answered, permanent bool) {
 		return false, false
 	}
 	return true, slices.ContainsFunc(permanentReplies, func(s string) bool { return strings.Contains(reply.Error(), s) })
+}
+
+// replyContains reports whether err is an error reply that contains text.
+func replyContains(err error, text string) bool {
+	reply, ok := errors.AsType[redis.Error](err)
+	return ok && strings.Contains(reply.Error(), text)
+}
+
+func isCrossSlot(err error) bool {
+	return replyContains(err, "CROSSSLOT") || replyContains(err, "same slot")
+}
+
+// explain adds the remedy to error replies that do not name it.
+func (n *Node) explain(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case replyContains(err, "NOPERM") && replyContains(err, " key"):
+		locks := "*"
+		if n.fleet.Prefix != "" {
+			locks = n.fleet.Prefix + ":*"
+		}
+		return fmt.Errorf("%w: grant the key patterns ~%s ~{*}:redlock:*", err, locks)
+	case n.SlotMode() == SomeSlots && (isCrossSlot(err) || replyContains(err, "MOVED ")):
+		return fmt.Errorf("%w: %w", err, ErrShard)
+	case isCrossSlot(err) && n.SlotMode() == AllSlots:
+		return fmt.Errorf("%w: give the names of a group a common hash tag, as in {orders}:1", err)
+	case isCrossSlot(err):
+		return fmt.Errorf("%w: use WithRestartGuard(false), and give the names of a group a common hash tag", err)
+	}
+	return err
 }

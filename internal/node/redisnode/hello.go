@@ -66,8 +66,9 @@ func (h *hello) judge(server map[string]any, err error) error {
 
 var (
 	errHungUp = errors.New("if the master wants a client certificate, set one; if its maxclients is reached, raise it")
-	errTLS    = errors.New("if the port wants TLS, use rediss://")
-	errNoTLS  = errors.New("if the port speaks no TLS, use redis://")
+	errTLS    = errors.New("the peer closed the connection at HELLO: a proxy may have no backend, or not support the command; " +
+		"if the port wants TLS, use rediss://")
+	errNoTLS = errors.New("if the port speaks no TLS, use redis://")
 )
 
 // unfitError says why a server cannot be used until somebody changes an address or a setting.

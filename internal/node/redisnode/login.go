@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"time"
 
 	redigo "github.com/gomodule/redigo/redis"
@@ -68,7 +69,19 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 		return nil, err
 	}
 	_ = s.SetDeadline(time.Time{}) // go-redis has set one
-	return newLine(s), nil
+	return &nodeConn{newLine(s), n}, nil
+}
+
+// nodeConn is a node's own connection.
+type nodeConn struct {
+	*line
+	node *Node
+}
+
+// Receive returns the next reply, and adds the remedy to an error.
+func (c *nodeConn) Receive() (any, error) {
+	reply, err := c.line.Receive()
+	return reply, c.node.explain(err)
 }
 
 // handshake runs first, the first command on s, for which go-redis logs in. On failure it closes s.
@@ -133,15 +146,18 @@ func (n *Node) private(opt *redis.Options, conn net.Conn) *redis.Client {
 		},
 		ReadTimeout: limit, WriteTimeout: limit, PoolTimeout: limit, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialerRetries: 1, PoolSize: 1,
-		PipelinePoolSize: -1, // pipelines use the same connection
-		Protocol:         2,  // redigo knows no other
-		DisableIdentity:  true,
+		Protocol:        2, // redigo knows no other
+		DisableIdentity: true,
 
 		// Without the type, NewClient would look the host up, and could hang for two seconds.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone},
 	}
 	if n.credentials.provider != nil {
 		o.CredentialsProviderContext = n.credentials.latest
+	}
+	// Pipelines must use the same connection. Older versions of go-redis have neither a pool for them nor this field.
+	if size := reflect.ValueOf(o).Elem().FieldByName("PipelinePoolSize"); size.CanInt() {
+		size.SetInt(-1)
 	}
 	c := redis.NewClient(o)
 	c.AddHook(&n.hello)

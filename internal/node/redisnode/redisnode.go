@@ -3,6 +3,7 @@ package redisnode
 
 import (
 	"context"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,16 +22,18 @@ const FailoverAddr = "FailoverClient"
 // Node is one Redis master.
 type Node struct {
 	name     string
+	fleet    *Fleet
 	lane     *lane
 	run      func()        // serves the lane
 	patience time.Duration // how long Serve waits when ctx has ended
 
 	client redis.UniversalClient // the user's; nil if the node has its own connection
+	owned  io.Closer             // from Own; may be nil
 
 	// For a node with its own connection:
 	opt         *redis.Options
 	dialer      *dialer
-	fleet       *Fleet
+	slotMode    atomic.Int32
 	hello       hello
 	credentials credentialStream
 
@@ -60,10 +63,20 @@ func (f *Fleet) Open(name string, opt *redis.Options, limit time.Duration) *Node
 // such connections. Calls are given up after limit, if the client respects that: a read that has begun has the
 // client's own time limit. The node never closes the client. Over does no I/O.
 func Over(name string, client redis.UniversalClient, limit time.Duration) *Node {
-	n := &Node{name: name, client: client, lane: newLane(context.Background(), limit, nil), patience: userPatience}
+	n := &Node{name: name, fleet: new(Fleet), client: client, lane: newLane(context.Background(), limit, nil), patience: userPatience}
 	n.run = n.spread
 	return n
 }
+
+// Over is [Over] for a node whose errors name the fleet's key prefix.
+func (f *Fleet) Over(name string, client redis.UniversalClient, limit time.Duration) *Node {
+	n := Over(name, client, limit)
+	n.fleet = f
+	return n
+}
+
+// Own makes Serve close client when it ends. Call it before Serve.
+func (n *Node) Own(client io.Closer) { n.owned = client }
 
 // String returns the node's name. It is the address if there is one.
 func (n *Node) String() string { return n.name }
@@ -86,6 +99,9 @@ func (n *Node) Serve(ctx context.Context) error {
 	}()
 	<-ctx.Done()
 	n.mu.Lock()
+	if n.owned != nil {
+		n.background.Go(func() { _ = n.owned.Close() }) // may wait for a hung Sentinel
+	}
 	n.lane.cancel() // this ends the listeners' contexts too
 	n.mu.Unlock()
 	select {

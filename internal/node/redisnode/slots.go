@@ -1,0 +1,93 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// slotSamples is the number of lock names with which a login tells a whole cluster from one of its shards.
+const slotSamples = 32
+
+// ErrShard describes a master whose [SlotMode] is [SomeSlots].
+var ErrShard = errors.New("it is one shard of a Redis Cluster: use redis+cluster:// or a cluster client")
+
+// SlotMode says how a master restricts the keys of a script.
+type SlotMode int32
+
+// The slot modes.
+const (
+	NoSlots   SlotMode = iota // any keys of this client go together; also before the first login
+	AllSlots                  // it serves every hash slot, but only one per script
+	SomeSlots                 // it redirects some hash slots to other servers
+)
+
+// SlotMode returns what the last login found. It is AllSlots for a user's client, which may be a cluster client.
+func (n *Node) SlotMode() SlotMode {
+	if n.client != nil {
+		return AllSlots
+	}
+	return SlotMode(n.slotMode.Load())
+}
+
+// FoundSlots reports whether a login has found a master in mode AllSlots. From then on the restart guard is off on all
+// masters, because its keys are not in the slots of the locks.
+func (f *Fleet) FoundSlots() bool { return f.unguarded.Load() != nil }
+
+// sampleKey returns a key of an arbitrary lock. If the prefix has a hash tag, all such keys share a slot with those of
+// the restart guard, which then works on any master.
+func (f *Fleet) sampleKey(i int) string {
+	keys, _ := node.NewKeys(f.Prefix, strconv.Itoa(i)) // fails only for a prefix that allows no name
+	return keys.Fence
+}
+
+// probeKeys queues a script that only declares keys. Managed services need not reveal in INFO that they check slots,
+// and may allow plain commands across slots.
+func probeKeys(ctx context.Context, p redis.Pipeliner, keys ...string) *redis.Cmd {
+	return p.Eval(ctx, "return 1", keys)
+}
+
+// detectSlots sets the slot mode of n. crossErr is the result of probeKeys for keys of several locks.
+func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
+	if crossErr != nil && !isAnswer(crossErr) {
+		return crossErr
+	}
+	if !isCrossSlot(crossErr) {
+		n.slotMode.Store(int32(NoSlots))
+		return nil
+	}
+	p := conn.Pipeline()
+	for i := range slotSamples {
+		probeKeys(ctx, p, f.sampleKey(i))
+	}
+	replies, err := p.Exec(ctx)
+	if slices.ContainsFunc(replies, func(c redis.Cmder) bool { return redis.HasErrorPrefix(c.Err(), "MOVED") }) {
+		n.slotMode.Store(int32(SomeSlots))
+		return nil
+	}
+	if _, permanent := fromServer(err); err != nil && !permanent {
+		return err
+	}
+	n.slotMode.Store(int32(AllSlots))
+	if f.unguarded.CompareAndSwap(nil, node.NewGuard(f.Prefix, 0)) {
+		f.reportUnguarded(n, ErrSlots)
+	}
+	return nil
+}
+
+// adapt returns op as it must be sent over c: without the restart guard once [Fleet.FoundSlots] holds. This cannot be
+// decided earlier, as the first operations are queued before the first login.
+func adapt(c conn, op *node.Op) *node.Op {
+	own, ok := c.(*nodeConn)
+	if !ok || !own.node.fleet.FoundSlots() {
+		return op
+	}
+	plain := *op
+	plain.Guard, plain.Long = own.node.fleet.unguarded.Load(), false
+	return &plain
+}

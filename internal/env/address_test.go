@@ -22,6 +22,7 @@ func readNodes(t *testing.T, list string) (*Settings, []Master, error) {
 func TestMasters_AcceptsCommonSpellings(t *testing.T) {
 	for list, want := range map[string]struct{ addresses, warning string }{
 		"redis:7001":                                   {"redis:7001", ""},
+		"redis://[::1]":                                {"[::1]:6379", ""},
 		"redis:7001/2":                                 {"redis:7001", ""},
 		"a:1 my_db:2\t[::1]:3\r\n d:4":                 {"a:1|my_db:2|[::1]:3|d:4", ""},
 		"a:1 b:2, c:3 ,\nd:4":                          {"a:1|b:2|c:3|d:4", ""},

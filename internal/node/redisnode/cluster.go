@@ -3,6 +3,7 @@ package redisnode
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"time"
 
@@ -109,6 +110,9 @@ func (p *pipeline) Receive() (any, error) {
 	reply, err := cmd.Result()
 	if errors.Is(err, redis.Nil) {
 		return nil, nil //nolint:nilnil // as redigo does
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, errNoAnswer
 	}
 	return reply, p.node.explain(err)
 }

@@ -144,7 +144,8 @@ func TestEveryOptionOfGoRedisIsKnown(t *testing.T) {
 		MinIdleConns MaxIdleConns MaxActiveConns ConnMaxIdleTime ConnMaxLifetime ConnMaxLifetimeJitter TLSConfig Limiter DisableIndentity
 		DisableIdentity IdentitySuffix UnstableResp3 PushNotificationProcessor FailingTimeoutSeconds MaintNotificationsConfig
 		ClientSideCacheConfig ClientSideCache ClientSideCacheStrategy ClientSideCacheRefreshOnInvalidate ClientSideCacheCoalesceMisses
-		ClientSideCacheInvalidationBatchWindow`)
+		ClientSideCacheInvalidationBatchWindow AuthEmptyPassword PipelineMinIdleConns ConnMaxLifetimeReapInterval OTelRecorder
+		ClientSideCacheTrackingMode ClientSideCacheable CommandMetadata`)
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[redis.Options]()) {
 		if f.IsExported() && !slices.Contains(known, f.Name) {
 			t.Errorf("redis.Options.%s is new: does a private client need it?", f.Name)
@@ -226,5 +227,19 @@ func distant(conn net.Conn, step time.Duration) {
 			time.Sleep(step)
 			_, _ = io.WriteString(conn, replies.String())
 		}
+	}
+}
+
+func TestPrivate_KeepsAuthEmptyPassword(t *testing.T) {
+	var user, private redis.Options
+	field := func(o *redis.Options) reflect.Value {
+		return reflect.ValueOf(o).Elem().FieldByName("AuthEmptyPassword")
+	}
+	if !field(&user).IsValid() {
+		t.Skip("this version of go-redis lacks the option")
+	}
+	field(&user).SetBool(true)
+	if setRecentOptions(&private, &user); !field(&private).Bool() {
+		t.Error("the private client would log in as the default user")
 	}
 }

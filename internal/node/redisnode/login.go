@@ -155,13 +155,21 @@ func (n *Node) private(opt *redis.Options, conn net.Conn) *redis.Client {
 	if n.credentials.provider != nil {
 		o.CredentialsProviderContext = n.credentials.latest
 	}
-	// Pipelines must use the same connection. Older versions of go-redis have neither a pool for them nor this field.
-	if size := reflect.ValueOf(o).Elem().FieldByName("PipelinePoolSize"); size.CanInt() {
-		size.SetInt(-1)
-	}
+	setRecentOptions(o, opt)
 	c := redis.NewClient(o)
 	c.AddHook(&n.hello)
 	return c
+}
+
+// setRecentOptions sets the options of a private client that not every supported version of go-redis has.
+func setRecentOptions(private, user *redis.Options) {
+	field := func(o *redis.Options, name string) reflect.Value { return reflect.ValueOf(o).Elem().FieldByName(name) }
+	if f := field(private, "PipelinePoolSize"); f.CanInt() {
+		f.SetInt(-1) // pipelines use the same connection
+	}
+	if f := field(private, "AuthEmptyPassword"); f.IsValid() {
+		f.Set(field(user, "AuthEmptyPassword"))
+	}
 }
 
 // line is a session after the handshake. Its client is not used any more.

@@ -84,7 +84,7 @@ func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, cros
 // decided earlier, as the first operations are queued before the first login.
 func adapt(c conn, op *node.Op) *node.Op {
 	own, ok := c.(*nodeConn)
-	if !ok || !own.node.fleet.FoundSlots() {
+	if !ok || !own.node.fleet.FoundSlots() || !op.Guard.IsOn() && !op.Long {
 		return op
 	}
 	plain := *op

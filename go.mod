@@ -2,12 +2,13 @@ module github.com/redquorum/locks
 
 go 1.26.0
 
-// The oldest versions that work, so that nobody who uses this module is pulled up. The other modules here test newer ones.
+// The oldest versions that work, so that users need not upgrade; the other modules here test newer ones. redigo is
+// current, as it carries every lock command.
 require (
 	github.com/anishathalye/porcupine v1.0.2
-	github.com/gomodule/redigo v1.8.2
+	github.com/gomodule/redigo v1.9.3
 	github.com/google/uuid v1.6.0
-	github.com/redis/go-redis/v9 v9.22.0
+	github.com/redis/go-redis/v9 v9.19.0
 	github.com/spf13/cobra v1.9.1
 	github.com/yuin/gopher-lua v1.1.1
 	go.opentelemetry.io/otel v1.20.0

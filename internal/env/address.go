@@ -48,6 +48,9 @@ func parseAddress(address string) (Master, error) {
 	if err != nil || strings.Contains(address, "#") { // a fragment would cut a password short
 		return Master{}, cmp.Or(syntaxError(address), errEscape)
 	}
+	if strings.HasSuffix(u.Host, "]") {
+		u.Host += ":" // go-redis 9.19 doubles the brackets of an IPv6 address without a port
+	}
 	parse := parseServer
 	if match := schemePattern.FindStringSubmatch(u.Scheme); match != nil {
 		u.Scheme = "redis" + match[1]

@@ -66,9 +66,7 @@ var complaints = []struct {
 	{finding{true, "gives no usable answer", "Locks need a majority of the masters, so now fewer of the others may fail.", "If the error does not help, check whether the master runs and can be reached from here."}, func(h redlock.NodeHealth) bool {
 		return h.Err != nil
 	}},
-	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, func(h redlock.NodeHealth) bool {
-		return evicts(h)
-	}},
+	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, evicts},
 	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info, if the server has that command."}, func(h redlock.NodeHealth) bool {
 		return h.ID == "" && h.Version == ""
 	}},

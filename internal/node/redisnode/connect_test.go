@@ -239,7 +239,8 @@ func TestPrivate_KeepsAuthEmptyPassword(t *testing.T) {
 		t.Skip("this version of go-redis lacks the option")
 	}
 	field(&user).SetBool(true)
-	if setRecentOptions(&private, &user); !field(&private).Bool() {
+	setRecentOptions(&private, &user)
+	if !field(&private).Bool() {
 		t.Error("the private client would log in as the default user")
 	}
 }

@@ -1,10 +1,14 @@
-// Package docs_test holds the README and all pages to the code.
+// Package docs_test checks the code and links of every Markdown page.
 package docs_test
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/scanner"
+	"go/token"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -22,8 +26,8 @@ import (
 
 const root = ".."
 
-// files returns the text of all files of the project with an ending, by their paths.
-func files(t *testing.T, ending string) map[string]string {
+// files returns the contents of the repository's files with an extension, by path.
+func files(t *testing.T, extension string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -32,7 +36,7 @@ func files(t *testing.T, ending string) map[string]string {
 			return err
 		case d.IsDir() && (d.Name() == "node_modules" || d.Name() != root && strings.HasPrefix(d.Name(), ".")):
 			return fs.SkipDir
-		case d.IsDir() || filepath.Ext(path) != ending:
+		case d.IsDir() || filepath.Ext(path) != extension:
 			return nil
 		}
 		text, err := os.ReadFile(path)
@@ -46,32 +50,71 @@ func files(t *testing.T, ending string) map[string]string {
 }
 
 var (
-	block  = regexp.MustCompile("(?s)\n```(\\w*)\n(.*?\n)```")
-	span   = regexp.MustCompile("`([^`\n]+)`")
-	indent = regexp.MustCompile(`(?m)^[ \t]+`)
+	block = regexp.MustCompile("(?ms)^[ \t]*```(\\w*)\n(.*?)^[ \t]*```") // may be indented, as in a list item
+	span  = regexp.MustCompile("`([^`]+)`")
 )
 
-// Every block of Go and SQL stands, line by line, in a file that is compiled or run.
-func TestBlocksOfCodeWork(t *testing.T) {
-	var code strings.Builder
-	for _, text := range files(t, ".go") {
-		code.WriteString("\n" + indent.ReplaceAllString(text, ""))
+// prose returns a page without its code blocks.
+func prose(page string) string { return block.ReplaceAllString(page, "") }
+
+// goTokens returns the tokens of Go source, one per line, without comments.
+func goTokens(source string) string {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
+	var tokens strings.Builder
+	for {
+		_, kind, literal := s.Scan()
+		tokens.WriteByte('\n')
+		if kind == token.EOF {
+			return tokens.String()
+		}
+		tokens.WriteString(cmp.Or(literal, kind.String()))
+	}
+}
+
+// collapse replaces each run of white space with one space.
+func collapse(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func isProgram(source string) bool { return strings.HasPrefix(collapse(source), "package main ") }
+
+// goCommand runs a go subcommand on source, with the dependencies of this module.
+func goCommand(t *testing.T, source string, args ...string) ([]byte, error) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "main.go")
+	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return exec.CommandContext(t.Context(), "go", append(args, file)...).CombinedOutput()
+}
+
+// A complete program is built. Any other Go or SQL block must be an excerpt of a Go file in the repository, which
+// supplies its context and compiles it. Comments may differ.
+func TestCodeBlocks_Compile(t *testing.T) {
+	var tokens, words strings.Builder
+	for _, source := range files(t, ".go") {
+		tokens.WriteString(goTokens(source))
+		words.WriteString(collapse(source))
 	}
 	for page, text := range files(t, ".md") {
+		if strings.Contains(prose(text), "```") {
+			t.Errorf("%s has a malformed code block", page)
+		}
 		for _, b := range block.FindAllStringSubmatch(text, -1) {
-			if b[1] != "go" && b[1] != "sql" {
-				continue
-			}
-			lines := strings.TrimSuffix(strings.TrimPrefix(b[2], "import (\n"), ")\n") // a file may have more imports
-			if shown := "\n" + indent.ReplaceAllString(lines, ""); !strings.Contains(code.String(), shown) {
-				t.Errorf("%s: this stands in no file of code:%s", page, shown)
+			switch language, code := b[1], b[2]; {
+			case isProgram(code):
+				if out, err := goCommand(t, code, "build", "-o", os.DevNull); err != nil {
+					t.Errorf("%s: %v\n%s", page, err, out)
+				}
+			case language == "go" && !strings.Contains(tokens.String(), goTokens(code)),
+				language == "sql" && !strings.Contains(words.String(), collapse(code)):
+				t.Errorf("%s: no Go file contains this block:\n%s", page, code)
 			}
 		}
 	}
 }
 
-// known is what code within a line of text may be about.
-const known = `package main
+// preamble declares the identifiers that inline code may use.
+const preamble = `package main
 
 import (
 	"context"
@@ -84,6 +127,7 @@ import (
 	"github.com/redquorum/locks/fencing/httpguard"
 	"github.com/redquorum/locks/fencing/redisguard"
 	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/redlock/cronlock"
 	"github.com/redquorum/locks/redlock/httplock"
 	"github.com/redquorum/locks/testing/fakelock"
 	"github.com/redquorum/locks/tracing"
@@ -110,45 +154,42 @@ var (
 	nameOf       func(in string) string
 )
 
-var _, _, _ = httpguard.SetToken, redisguard.New, httplock.WithStatus
+var _, _, _, _ = cronlock.SkipIfHeld[interface{ Run() }], httpguard.SetToken, redisguard.New, httplock.WithStatus
 
 func main() {
 `
 
-var about = regexp.MustCompile(`^(redlock|fencing|httpguard|redisguard|httplock|fakelock|tracing|client|lease|fake)\.[A-Z]`)
+var apiReference = regexp.MustCompile(
+	`^(redlock|fencing|httpguard|redisguard|httplock|cronlock|fakelock|tracing|client|lease|fake)\.[A-Z]`)
 
 var (
-	// named is what the compiler says of types and generic functions without more: they are there.
+	// named matches compiler errors about a bare type or generic function, which prove that it exists.
 	named    = regexp.MustCompile("is not an expression|without instantiation")
 	position = regexp.MustCompile(`main\.go:(\d+):`)
 )
 
-// Code within a line of text compiles too.
-func TestCodeWithinTextCompiles(t *testing.T) {
+func TestInlineCode_Compiles(t *testing.T) {
 	program := strings.Builder{}
-	program.WriteString(known)
+	program.WriteString(preamble)
 	for page, text := range files(t, ".md") {
-		for _, s := range span.FindAllStringSubmatch(block.ReplaceAllString(text, ""), -1) {
-			if !about.MatchString(s[1]) {
+		for _, s := range span.FindAllStringSubmatch(prose(text), -1) {
+			code := collapse(s[1])
+			if !apiReference.MatchString(code) {
 				continue
 			}
-			switch expr, err := parser.ParseExpr(s[1]); expr.(type) {
+			switch expr, err := parser.ParseExpr(code); expr.(type) {
 			case *ast.CallExpr:
-				fmt.Fprintf(&program, "%s // %s\n", s[1], page)
+				fmt.Fprintf(&program, "%s // %s\n", code, page)
 			default:
-				fmt.Fprintf(&program, "_ = %s // %s\n", s[1], page)
+				fmt.Fprintf(&program, "_ = %s // %s\n", code, page)
 				if err != nil {
-					t.Errorf("%s: %s: %v", page, s[1], err)
+					t.Errorf("%s: %s: %v", page, code, err)
 				}
 			}
 		}
 	}
 	program.WriteString("}\n")
-	file := filepath.Join(t.TempDir(), "main.go")
-	if err := os.WriteFile(file, []byte(program.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("go", "build", "-gcflags=-e", "-o", os.DevNull, file).CombinedOutput()
+	out, err := goCommand(t, program.String(), "build", "-gcflags=-e", "-o", os.DevNull)
 	if err != nil && len(out) == 0 {
 		t.Fatal(err)
 	}
@@ -172,20 +213,20 @@ var (
 	dropped = regexp.MustCompile(`[^\w\- ]`)
 )
 
-// anchors returns what can be linked to on a page, as GitHub makes it of headings.
+// anchors returns the anchors that GitHub generates for a page's headings.
 func anchors(text string) (found []string) {
-	for _, h := range heading.FindAllStringSubmatch(block.ReplaceAllString(text, ""), -1) {
+	for _, h := range heading.FindAllStringSubmatch(prose(text), -1) {
 		found = append(found, strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
 	}
 	return found
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestLinks_Resolve(t *testing.T) {
 	pages := files(t, ".md")
 	for page, text := range pages {
-		for _, l := range link.FindAllStringSubmatch(text, -1) {
+		for _, l := range link.FindAllStringSubmatch(span.ReplaceAllString(prose(text), ""), -1) {
 			path, anchor, _ := strings.Cut(l[1], "#")
-			if strings.Contains(path, ":") { // elsewhere
+			if strings.Contains(path, ":") { // external
 				continue
 			}
 			target := page
@@ -207,8 +248,7 @@ var (
 	testName = regexp.MustCompile(`^Test\w+$`)
 )
 
-// Targets of make, and tests that are named, are there.
-func TestWhatPagesNameIsThere(t *testing.T) {
+func TestMakeTargetsAndTests_Exist(t *testing.T) {
 	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 	if err != nil {
 		t.Fatal(err)
@@ -221,7 +261,7 @@ func TestWhatPagesNameIsThere(t *testing.T) {
 	}
 	for page, text := range files(t, ".md") {
 		code := block.FindAllString(text, -1)
-		for _, s := range span.FindAllStringSubmatch(block.ReplaceAllString(text, ""), -1) {
+		for _, s := range span.FindAllStringSubmatch(prose(text), -1) {
 			code = append(code, s[1])
 			if testName.MatchString(s[1]) && !strings.Contains(tests.String(), "func "+s[1]+"(") {
 				t.Errorf("%s: there is no %s", page, s[1])
@@ -237,23 +277,33 @@ func TestWhatPagesNameIsThere(t *testing.T) {
 
 var startMasters = regexp.MustCompile(`for port in 7001 7002 7003; do redis-server .*; done`)
 
-// The masters to try it with start as the README says, at other ports.
-func TestTheMastersOfTheReadmeStart(t *testing.T) {
+// The README's masters and program run as shown, on free ports.
+func TestReadme_QuickStartRuns(t *testing.T) {
 	redistest.Require(t)
-	line := startMasters.FindString(files(t, ".md")[filepath.Join(root, "README.md")])
-	if line == "" {
-		t.Fatal("the README starts no masters")
+	readme := files(t, ".md")[filepath.Join(root, "README.md")]
+	line := startMasters.FindString(readme)
+	blocks := block.FindAllStringSubmatch(readme, -1)
+	program := slices.IndexFunc(blocks, func(b []string) bool { return isProgram(b[2]) })
+	if line == "" || program < 0 {
+		t.Fatal("the README must start masters and show a program")
 	}
 	ports := []string{redistest.FreePort(t), redistest.FreePort(t), redistest.FreePort(t)}
-	cmd := exec.Command("sh", "-c", strings.Replace(line, "7001 7002 7003", strings.Join(ports, " "), 1))
+	freePorts := strings.NewReplacer("7001", ports[0], "7002", ports[1], "7003", ports[2])
+	cmd := exec.Command("sh", "-c", freePorts.Replace(line))
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
 	}
 	for _, port := range ports {
-		m := redis.NewClient(&redis.Options{Addr: "localhost:" + port, MaxRetries: -1})
-		redistest.Eventually(t, "it is up", func() bool { return m.Ping(t.Context()).Err() == nil })
-		m.ShutdownNoSave(t.Context())
-		_ = m.Close()
+		master := redis.NewClient(&redis.Options{Addr: "localhost:" + port, MaxRetries: -1})
+		t.Cleanup(func() {
+			master.ShutdownNoSave(context.WithoutCancel(t.Context()))
+			_ = master.Close()
+		})
+		redistest.Eventually(t, "the master is up", func() bool { return master.Ping(t.Context()).Err() == nil })
+	}
+	out, err := goCommand(t, freePorts.Replace(blocks[program][2]), "run")
+	if err != nil || !strings.Contains(string(out), "paying invoice 42") {
+		t.Errorf("the program did not acquire its lock: %v\n%s", err, out)
 	}
 }

@@ -1,0 +1,84 @@
+package docs_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/redlock/httplock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+type workFunc = func(ctx context.Context) error
+
+// primitives are the examples of primitives.md.
+var primitives = []struct {
+	name  string
+	locks []string // the lock held during each call of work
+	run   func(ctx context.Context, client *redlock.Client, work workFunc) error
+}{
+	{"lease", []string{"import"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		lease, err := client.Mutex("import", redlock.WithAutoExtend(true)).Acquire(ctx)
+		if err != nil {
+			return err
+		}
+		err = work(lease.Context()) // canceled if the lease is lost
+		return errors.Join(err, lease.Release(ctx))
+	}},
+	{"mutex", []string{"invoice:42"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		invoice := client.Mutex("invoice:42", redlock.WithWait(5*time.Second))
+		return redlock.Do(ctx, invoice, work)
+	}},
+	{"group", []string{"seat:1A,seat:1B"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		seats := client.Group([]string{"seat:1A", "seat:1B"})
+		return redlock.Do(ctx, seats, work)
+	}},
+	{"semaphore", []string{"render-farm"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		renderers := client.Semaphore("render-farm", 3)
+		return redlock.Do(ctx, renderers, work)
+	}},
+	{"rwmutex", []string{"catalog", "catalog"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		catalog := client.RWMutex("catalog")
+		if err := redlock.Do(ctx, catalog.Writer(), work); err != nil {
+			return err
+		}
+		return redlock.Do(ctx, catalog.Reader(), work)
+	}},
+	{"lead", []string{"planner"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		return redlock.Lead(ctx, client.Mutex("planner"), work)
+	}},
+	{"http", []string{"order:7"}, func(ctx context.Context, client *redlock.Client, work workFunc) (err error) {
+		mux := http.NewServeMux()
+		pay := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { err = work(r.Context()) })
+		perOrder := httplock.Middleware(func(r *http.Request) redlock.Locker {
+			return client.Mutex(httplock.Name("order:", r.PathValue("id")))
+		})
+		mux.Handle("POST /orders/{id}/pay", perOrder(pay))
+		mux.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/orders/7/pay", nil))
+		return err
+	}},
+}
+
+func TestPrimitives_RunUnderLock(t *testing.T) {
+	for _, example := range primitives {
+		t.Run(example.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var locks []string
+				err := example.run(t.Context(), fakelock.New(t).Client(), func(ctx context.Context) error {
+					lease, _ := redlock.FromContext(ctx)
+					locks = append(locks, lease.Name())
+					return lease.Verify(ctx)
+				})
+				if err != nil || !slices.Equal(locks, example.locks) {
+					t.Errorf("ran under %q with error %v, want %q", locks, err, example.locks)
+				}
+			})
+		})
+	}
+}

@@ -62,6 +62,9 @@ func TestSideBySide(t *testing.T) {
 					if l.name == redsyncs.name && f.redsync != nil && wrong != *f.redsync*rounds {
 						t.Errorf("%d of %d rounds went wrong, want %d", wrong, rounds, *f.redsync*rounds)
 					}
+					if l.name == redsyncs.name && f.redsync == nil && rounds >= 20 && wrong == 0 {
+						t.Errorf("none of %d rounds went wrong, contrary to the README", rounds)
+					}
 				})
 			}
 		}

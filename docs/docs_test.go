@@ -50,7 +50,7 @@ func files(t *testing.T, extension string) map[string]string {
 }
 
 var (
-	block = regexp.MustCompile("(?ms)^[ \t]*```(\\w*)\n(.*?)^[ \t]*```") // may be indented, as in a list item
+	block = regexp.MustCompile("(?ms)^[ \t]*```(\\w*)\n(.*?\n)[ \t]*```") // may be indented, as in a list item
 	span  = regexp.MustCompile("`([^`]+)`")
 )
 

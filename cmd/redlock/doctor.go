@@ -123,7 +123,7 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 		if x.fails {
 			word, worst = "FAILURE", exitFailures
 		}
-		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, x.what, x.why, strings.ReplaceAll(x.advice, minimalRights, rights(f.Prefix)))
+		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, escape(x.what), x.why, strings.ReplaceAll(x.advice, minimalRights, escape(rights(f.Prefix))))
 	}
 	if mayBeShared(nodes) {
 		fmt.Fprintln(out, fenceNote)

@@ -5,8 +5,11 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
 
-# Each tool has a fixed version, so that what passes here passes everywhere.
-GOLANGCI_VERSION := v2.15.0
+# Released commits whose API and stored data this version must stay compatible with.
+RELEASES := 2dd23e6 55f0acc
+
+# In the nested modules, only code written since this commit is linted.
+LINT_BASE := 55f0acc
 
 # Set these on the command line.
 TESTFLAGS ?=
@@ -18,44 +21,57 @@ SEEDS ?= 15000
 SIMFLAGS ?=
 ROUNDS ?= 20
 PAUSES ?= 15s,60s
-SERVERS ?= .bin/servers
+SERVERS ?= redis-server@6.2 redis-server@8.8 valkey-server@9.1
 
-# The version is part of the name, so that a new version gets installed.
-BIN := $(CURDIR)/.bin
-GOLANGCI := $(BIN)/golangci-lint-$(GOLANGCI_VERSION)
+# Tools are pinned, and installed on first use as .bin/tools/PACKAGE@VERSION.
+ACTIONLINT := .bin/tools/github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+APIDIFF := .bin/tools/golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
+GOLANGCI := .bin/tools/github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-# The race detector needs a C compiler; without one, the tests run without it. It leaves out the Lua interpreter, which would take most of
-# the time of all tests. Each of our masters in memory has its own.
+# The race detector needs cgo. The Lua interpreter is not instrumented: each in-memory master has its own.
 RACE := $(if $(filter 1,$(shell go env CGO_ENABLED)),-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
 
-# The library, and the modules that keep their dependencies out of its go.mod.
-MODULES := . $(patsubst %/go.mod,%,$(wildcard */go.mod))
+MODULE := github.com/redquorum/locks
+NESTED_MODULES := $(patsubst %/go.mod,%,$(wildcard */go.mod))
 
 .PHONY: help
 help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: demo
-demo: ## Watch workers compete for locks while masters fail (about 20 s)
+demo: ## Watch workers compete for locks while masters fail
 	@go run ./cmd/redlock demo
 
-# The package that takes longest goes first, so that the others run beside it. On a slow machine it may take more than the ten
-# minutes that go test allows. Half of the time goes into compiling. So make lint alone vets, and the integration tests, whose
-# dependencies are many, do without the race detector.
+# ./redlock is named first so that the other packages run beside it. Vetting is left to make lint.
 .PHONY: test
 test: ## Run all tests, the library's with the race detector, in random order (TESTFLAGS='-run Mutex')
-	@export GORACE=atexit_sleep_ms=0 # otherwise every process with the race detector ends a second later
+	@export GORACE=atexit_sleep_ms=0
 	go test $(RACE) -vet=off -shuffle=on -parallel=4 -timeout 30m $(TESTFLAGS) ./redlock ./...
 	cd integration && go test -vet=off -shuffle=on -parallel=4 -timeout 30m $(TESTFLAGS) ./...
 
-# -short leaves out the tests with real Redis servers. They take long, and repeating them finds little. The others are
-# pure functions and simulated nodes, where a rare order of events can hide.
+.PHONY: compat
+compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past releases, and share locks with them
+	@apidiff() { "$(CURDIR)/$(APIDIFF)" -m "$$@" 2> >(grep -v '^Ignoring internal' >&2); }
+	apidiff -w .bin/current.api $(MODULE)
+	for release in $(RELEASES); do
+		(cd .bin/releases/$$release && apidiff -w released.api $(MODULE))
+		changes=$$(apidiff -incompatible .bin/releases/$$release/released.api .bin/current.api)
+		[ -z "$$changes" ] || { printf 'the API is incompatible with %s:\n%s\n' $$release "$$changes" >&2; exit 1; }
+		echo "the API is compatible with $$release"
+	done
+	export REDLOCK_REQUIRE_REDIS=1 REDLOCK_RELEASES='$(RELEASES:%=../../.bin/releases/%)'
+	cd integration && go test -vet=off -count=1 -tags compat $(TESTFLAGS) ./compat
+
+.PHONY: nightly
+nightly: ## Run the long checks: servers, mutants, sim, soak and fuzz
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 servers mutants sim soak fuzz
+
 .PHONY: stress
 stress: ## Run the tests 50 times, except those with real servers (STRESSCOUNT, TESTFLAGS)
 	@go test $(RACE) -shuffle=on -short -count=$(STRESSCOUNT) $(TESTFLAGS) ./...
 
 .PHONY: soak
-soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in every way. Writes docs/faults.md (15 min)
+soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in every way. Writes docs/faults.md
 	@export REDLOCK_SOAK=$(SOAK)
 	go test $(RACE) -v -timeout 0 -parallel 1 -run 'RandomFaultsOfRealMasters' ./redlock
 	go test -count 20 -run 'KilledBeforeTheLeaseEnds' ./cmd/redlock
@@ -63,8 +79,7 @@ soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in eve
 	REDLOCK_ROUNDS=500 go test -count 1 -v -timeout 0 -parallel 4 -run '/a_master_restarts' ./versus | grep -v '#'
 	REDLOCK_FAULTS=$(CURDIR)/docs/faults.md go test -count 1 -parallel 12 ./faults
 
-# Each of the five kinds of locks gets a fifth of the schedules. 2 cores play some 200 a second, without the race
-# detector. make test plays some with it.
+# Each of the five primitives gets a fifth of the schedules.
 .PHONY: sim
 sim: ## Play SEEDS (15000) random schedules against simulated masters (SIMFLAGS='-seed 7')
 	@go test ./internal/simtest -run '^TestSimulation$$' -timeout 0 -seed 0 -seeds $$(($(SEEDS) / 5)) $(SIMFLAGS)
@@ -74,30 +89,30 @@ mutants: ## Put faults into a copy of the source, and check that the tests find 
 	@go run ./internal/simtest/mutants
 
 .PHONY: lint
-lint: $(GOLANGCI) ## Run golangci-lint and go vet, and check that every go.mod is tidy
-	@$(GOLANGCI) config verify
+lint: $(GOLANGCI) $(ACTIONLINT) .bin/releases/$(LINT_BASE) ## Lint all modules and workflows, and check every go.mod
+	@$(ACTIONLINT)
+	$(GOLANGCI) config verify
 	$(GOLANGCI) run
-	for module in $(MODULES); do
-		echo "go mod tidy -diff, go vet ($$module)"
-		(cd "$$module" && go mod tidy -diff && go vet ./...)
+	go mod tidy -diff
+	for module in $(NESTED_MODULES); do
+		echo "lint $$module"
+		go -C $$module mod tidy -diff
+		go -C $$module vet ./...
+		(cd $$module && ../$(GOLANGCI) run --new-from-rev=$(LINT_BASE))
 	done
 
 .PHONY: release-check
-release-check: lint cross ## Check what a release needs besides make test: tidy, vet, lint, links, examples, cross-builds
+release-check: lint cross compat ## Check what a release needs besides make test
 	@go test ./docs
 	cd integration && go test ./examples
 
-# One target for each system, not optimized: if the cache is empty, compiling the standard library takes longest.
+# The binaries are discarded, so optimization is off.
 .PHONY: cross
 cross: ## Build the command for other systems
 	@for target in darwin/arm64 windows/amd64; do
 		echo "go build ($$target)"
 		CGO_ENABLED=0 GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l' -o /dev/null ./cmd/redlock
 	done
-
-$(GOLANGCI):
-	@GOBIN=$(BIN) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
-	mv $(BIN)/golangci-lint $@
 
 # The image is redis:7, or what REDLOCK_REDIS_IMAGE names. If REDLOCK_MASTERS has the URLs of existing masters, only
 # their network gets faults.
@@ -113,20 +128,13 @@ image: ## Make the Docker image redis:local from this machine's redis-server, if
 	cp --parents --dereference "$$server" $$(ldd "$$server" | grep -o '/[^ ]*') "$$root"
 	tar -C "$$root" -c . | docker import - redis:local
 
-# The contract checks the API from outside of this repository. If it is missing, it is left out.
 .PHONY: servers
-servers: ## Test the installed server, and other versions: the folder SERVERS has NAME/redis-server for each
-	@compgen -G '$(SERVERS)/*/redis-server' >/dev/null || {
-		echo "SERVERS='$(SERVERS)' has no server: set it to a folder that has NAME/redis-server for each version, such as redis8/redis-server" >&2
-		exit 1
-	}
-	for server in "$$(command -v redis-server)" '$(abspath $(SERVERS))'/*/redis-server; do
-		echo "==> $$server"
-		export PATH="$${server%/*}:$$PATH" REDLOCK_REQUIRE_REDIS=1
+servers: $(SERVERS:%=.bin/servers/%/redis-server) ## Test other servers from conda-forge (SERVERS='PACKAGE@VERSION ...')
+	@for server in $(SERVERS); do
+		export PATH="$(CURDIR)/.bin/servers/$$server:$$PATH" REDLOCK_REQUIRE_REDIS=1
 		redis-server --version
-		go test -count=1 $(TESTFLAGS) ./internal/node/redisnode
-		[ ! -f ../shared/contract/run ] || bash ../shared/contract/run . core primitives
-		(cd integration && go test -count=1 $(TESTFLAGS) ./faults)
+		go test -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
+		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults
 	done
 
 .PHONY: interop
@@ -145,8 +153,7 @@ bench: ## Compare speed with other libraries (module bench/), and write docs/spe
 # go test fuzzes one target at a time, so first each package lists its targets.
 #
 # Up to Go 1.26, a run that has found nothing may still fail when its time is up, with only "context deadline exceeded".
-# Such a run is repeated, at most twice. A failing input always counts. To minimize all interesting inputs could take
-# most of a short run, so this has a limit.
+# Such a run is repeated, at most twice. A failing input always counts.
 .PHONY: fuzz
 fuzz: ## Fuzz every target for FUZZTIME (10s)
 	@targets=$$(go test -list '^Fuzz' ./... | awk '
@@ -170,3 +177,23 @@ fuzz: ## Fuzz every target for FUZZTIME (10s)
 cover: ## Run all tests and print the coverage of the whole module (COVERPROFILE, TESTFLAGS)
 	@go test -covermode=atomic -coverpkg=./... -coverprofile=$(COVERPROFILE) $(TESTFLAGS) ./...
 	go tool cover -func=$(COVERPROFILE) | tail -n 1
+
+.bin/tools/%:
+	@GOBIN="$(CURDIR)/$(@D)" go install $*
+	mv $(firstword $(subst @, ,$@)) $@
+
+# The source tree of a past commit.
+.bin/releases/%:
+	@git cat-file -e '$*^{commit}' || {
+		echo 'commit $* is missing: use a clone with full history (git fetch --unshallow)' >&2
+		exit 1
+	}
+	mkdir -p $@.tmp
+	git archive $* | tar -x -C $@.tmp
+	mv $@.tmp $@
+
+# The tests start redis-server, so every server is linked under that name.
+.bin/servers/%/redis-server:
+	@command -v micromamba >/dev/null || { echo 'micromamba is required to install $*' >&2; exit 1; }
+	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge $(subst @,=,$*)
+	ln -s bin/$(firstword $(subst @, ,$*)) $@

@@ -1,0 +1,72 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// buildWorker builds the worker against the library in the source tree dir, and returns the path of the binary.
+func buildWorker(t *testing.T, dir string) string {
+	t.Helper()
+	source, err := filepath.Abs("worker/main.go")
+	must(t, err)
+	binary := filepath.Join(t.TempDir(), "worker")
+	if out, err := exec.Command("go", "-C", dir, "build", "-o", binary, source).CombinedOutput(); err != nil {
+		t.Fatalf("building against %s: %v\n%s", dir, err, out)
+	}
+	return binary
+}
+
+// process is a running worker that operates on one lock, which is named after the test.
+type process struct {
+	t    *testing.T
+	kind string
+	in   io.Writer
+	out  *bufio.Reader
+}
+
+// start runs a worker until the test ends.
+func start(t *testing.T, binary, kind string, urls []string) *process {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), binary, urls...)
+	cmd.Stderr = t.Output()
+	in, err := cmd.StdinPipe()
+	must(t, err)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return &process{t: t, kind: kind, in: in, out: bufio.NewReader(out)}
+}
+
+func (p *process) send(operation string) {
+	fmt.Fprintln(p.in, operation, p.kind, p.t.Name())
+}
+
+// receive waits for the next reply. If the worker has exited, it fails the test and returns 0.
+func (p *process) receive() (reply int64) {
+	p.t.Helper()
+	if _, err := fmt.Fscanln(p.out, &reply); err != nil {
+		p.t.Errorf("no reply from the %s: %v", p.kind, err)
+	}
+	return reply
+}
+
+func (p *process) call(operation string) int64 {
+	p.t.Helper()
+	p.send(operation)
+	return p.receive()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -4,6 +4,7 @@ version: "2"
 run:
   modules-download-mode: readonly
   build-tags: [compat, interop]
+  allow-parallel-runners: true
 
 linters:
   default: none
@@ -72,6 +73,7 @@ linters:
         linters: [forbidigo, funlen, gocognit, gosec, perfsprint, unparam]
       - {path: *tests, linters: [revive], text: file-length-limit}
       - {path: *tests, linters: [errcheck], text: \.Close}
+      - {path: ^examples/, linters: [errcheck], source: defer .*\.Close}
       - {path: ^(cmd|bench|examples|integration)/, linters: [forbidigo], text: client's logger} # programs print
       - {path: ^cmd/, linters: [gosec], text: G204} # redlock run executes the user's command
 

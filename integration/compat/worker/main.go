@@ -119,9 +119,9 @@ func (w *worker) lock(kind, name string) (redlock.Locker, inspector) {
 	case "semaphore":
 		return semaphore, semaphore
 	case "reader":
-		return rw.Reader(), rw
+		return w.client.RWMutex(name).Reader(), rw
 	case "writer":
-		return rw.Writer(), rw
+		return w.client.RWMutex(name).Writer(), rw
 	}
 	return nil, nil
 }

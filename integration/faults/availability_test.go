@@ -96,6 +96,9 @@ func TestSentinel_ReplacedMasterGrantsNothing(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	old := redistest.Start(t, 1, "--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")[0]
+	if strings.Contains(old.DB.Info(ctx, "server").Val(), "redis_version:6.") {
+		t.Skip("Redis 6 does not apply min-replicas-to-write to scripts")
+	}
 	host, port, _ := net.SplitHostPort(old.Addr)
 	replica := redistest.Start(t, 1, "--replicaof", host, port)[0]
 	redistest.Eventually(t, "the replica is online", func() bool { return old.DB.Set(ctx, "x", "", 0).Err() == nil })

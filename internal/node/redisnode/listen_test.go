@@ -173,7 +173,7 @@ func TestAForbiddenChannelIsToldOnceUntilItIsGranted(t *testing.T) {
 	if v := a.next(t); v.Verdict != node.Granted {
 		t.Errorf("the lane: %+v", v)
 	}
-	s.ACL(t, "x allchannels")
+	s.ACL(t, "x &"+channel) // Redis 6.2 does not disconnect a user who loses allchannels
 	eager.wantUp(t)
 	eager.wantMessage(t, s.DB, "a")
 	patient.wantQuiet(t, short)        // it tries again only after permanentWait

@@ -69,10 +69,10 @@ func (invalidError) Unwrap() error { return ErrInvalid }
 
 func invalidf(format string, args ...any) error { return invalidError(fmt.Sprintf(format, args...)) }
 
-// admit refuses a context that has ended, and numbers that are not tokens.
-func admit(ctx context.Context, name string, t Token) error {
+// checkArgs refuses a context that has ended, and numbers that are not tokens.
+func checkArgs(ctx context.Context, name string, t Token) error {
 	if err := ctx.Err(); err != nil {
-		return undecided(name, t, err)
+		return uncheckedError(name, t, err)
 	}
 	if t <= 0 {
 		return fmt.Errorf("fencing: %q: %d is not a token: tokens are positive", name, t)
@@ -80,18 +80,18 @@ func admit(ctx context.Context, name string, t Token) error {
 	return nil
 }
 
-// judge decides whether t is accepted. highest is the highest token for name, after the guard has seen t.
-func judge(name string, t, highest Token) error {
+// compareTokens decides whether t is accepted. highest is the highest token for name, after the guard has seen t.
+func compareTokens(name string, t, highest Token) error {
 	switch {
 	case highest == t:
 		return nil
 	case highest > t:
 		return fmt.Errorf("%w: %q: %d is lower than %d, the highest seen", ErrStale, name, t, highest)
 	default:
-		return undecided(name, t, fmt.Errorf("the storage has remembered %d instead", highest))
+		return uncheckedError(name, t, fmt.Errorf("the storage has remembered %d instead", highest))
 	}
 }
 
-func undecided(name string, t Token, err error) error {
+func uncheckedError(name string, t Token, err error) error {
 	return fmt.Errorf("fencing: %q: token %d not checked: %w", name, t, err)
 }

@@ -29,10 +29,10 @@ func NewMemoryGuard() *MemoryGuard {
 // It does no I/O, so it looks at ctx only once, at the beginning. To check and write in one step, hold a lock of your
 // own around both.
 func (g *MemoryGuard) Check(ctx context.Context, name string, t Token) error {
-	if err := admit(ctx, name, t); err != nil {
+	if err := checkArgs(ctx, name, t); err != nil {
 		return err
 	}
-	return judge(name, t, g.raise(name, t))
+	return compareTokens(name, t, g.raise(name, t))
 }
 
 // raise remembers t if it is higher than the highest token of name, and returns the highest.

@@ -15,7 +15,7 @@ func TestMemoryGuard(t *testing.T) {
 	fencingtest.Run(t, func(*testing.T) fencing.Guard { return fencing.NewMemoryGuard() })
 }
 
-func TestMemoryGuardZeroValue(t *testing.T) {
+func TestMemoryGuard_ZeroValue(t *testing.T) {
 	t.Parallel()
 	var guard fencing.MemoryGuard
 	if err := guard.Check(t.Context(), "a", 2); err != nil {
@@ -27,7 +27,7 @@ func TestMemoryGuardZeroValue(t *testing.T) {
 }
 
 // Under the storage's own lock the accepted tokens never fall, whoever gets in when.
-func TestMemoryGuardOrdersConcurrentWriters(t *testing.T) {
+func TestMemoryGuard_OrdersConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	const writers, tokens = 8, 500
 	var (

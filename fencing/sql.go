@@ -64,9 +64,9 @@ ON DUPLICATE KEY UPDATE token = greatest(token, VALUES(token))`,
 	},
 }
 
-// tableName matches names that need no quotes. PostgreSQL cuts names off after 63 bytes, so two tables could become
+// validTableName matches names that need no quotes. PostgreSQL cuts names off after 63 bytes, so two tables could become
 // one.
-var tableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
+var validTableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
 // SQLGuard is a Guard that keeps its tokens in a table of your SQL database, next to the data that they protect. It is
 // safe for concurrent use, by any number of processes.
@@ -97,16 +97,16 @@ func NewSQLGuard(db *sql.DB, d Dialect) *SQLGuard {
 // The name may have letters, digits and underscores, and a schema in front: "billing_tokens", "billing.tokens". With
 // any other name, the methods of the guard return an error.
 func (g *SQLGuard) WithTable(name string) *SQLGuard {
-	other := *g
-	other.table = name
-	return &other
+	clone := *g
+	clone.table = name
+	return &clone
 }
 
 // WithTxOptions returns a copy of the guard whose Tx uses these options, such as an isolation level.
 func (g *SQLGuard) WithTxOptions(opts *sql.TxOptions) *SQLGuard {
-	other := *g
-	other.txOptions = opts
-	return &other
+	clone := *g
+	clone.txOptions = opts
+	return &clone
 }
 
 // EnsureSchema creates the guard's table, unless it exists. You can call it at every start, also from several processes
@@ -126,7 +126,7 @@ func (g *SQLGuard) EnsureSchema(ctx context.Context) error {
 // Check accepts t unless a higher token was accepted for name: see Guard. A newer holder may come between the check and
 // your write. To do both in one step, use Tx or CheckTx.
 func (g *SQLGuard) Check(ctx context.Context, name string, t Token) error {
-	return g.check(ctx, name, t, toTheEnd(ctx, g.db))
+	return g.check(ctx, name, t, drainingQuery(ctx, g.db))
 }
 
 // CheckAll is like [SQLGuard.Check] for several names, in one transaction. It returns nil if t was accepted for every
@@ -140,7 +140,7 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 	// As in Check, the default isolation level applies. A stricter one would only add serialization failures.
 	return g.WithTxOptions(nil).Tx(ctx, names[0], t, func(tx *sql.Tx) error {
 		for _, name := range names[1:] {
-			if err := g.check(ctx, name, t, toTheEnd(ctx, tx)); err != nil {
+			if err := g.check(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
 				return err
 			}
 		}
@@ -166,15 +166,15 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 // fail with SQLSTATE 40001. Then try again. This happens on PostgreSQL with a stricter level than READ COMMITTED. On
 // MySQL it happens if several wait for a new name, and the first of them rolls back.
 func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx) error) error {
-	if err := admit(ctx, name, t); err != nil {
+	if err := checkArgs(ctx, name, t); err != nil {
 		return err
 	}
 	tx, err := g.db.BeginTx(ctx, g.txOptions)
 	if err != nil {
-		return undecided(name, t, err)
+		return uncheckedError(name, t, err)
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after a commit
-	if err := g.check(ctx, name, t, toTheEnd(ctx, tx)); err != nil {
+	if err := g.check(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
 		return err
 	}
 	if err := fn(tx); err != nil {
@@ -215,11 +215,11 @@ func CheckTx[Row interface{ Scan(dest ...any) error }](
 	})
 }
 
-// ask runs a statement and returns the token in its row, or 0 if there is no row.
-type ask func(query string, args ...any) (Token, error)
+// tokenQuery runs a statement and returns the token in its row, or 0 if there is no row.
+type tokenQuery func(query string, args ...any) (Token, error)
 
-func (g *SQLGuard) check(ctx context.Context, name string, t Token, ask ask) error {
-	if err := admit(ctx, name, t); err != nil {
+func (g *SQLGuard) check(ctx context.Context, name string, t Token, queryToken tokenQuery) error {
+	if err := checkArgs(ctx, name, t); err != nil {
 		return err
 	}
 	s, err := g.statements()
@@ -229,21 +229,21 @@ func (g *SQLGuard) check(ctx context.Context, name string, t Token, ask ask) err
 	if g.dialect == PostgreSQL && (strings.ContainsRune(name, 0) || !utf8.ValidString(name)) {
 		return invalidf("%q: PostgreSQL cannot store a name with NUL or invalid UTF-8: encode it, such as in hex", name)
 	}
-	highest, err := ask(s.raise, name, int64(t))
+	highest, err := queryToken(s.raise, name, int64(t))
 	if err == nil && s.read != "" {
-		highest, err = ask(s.read, name)
+		highest, err = queryToken(s.read, name)
 	}
 	if err != nil {
-		return undecided(name, t, err)
+		return uncheckedError(name, t, err)
 	}
-	return judge(name, t, highest)
+	return compareTokens(name, t, highest)
 }
 
-// toTheEnd asks a *sql.DB or a *sql.Tx, and reads the answer to its end. Outside of a transaction, only this commits
+// drainingQuery asks a *sql.DB or a *sql.Tx, and reads the answer to its end. Outside of a transaction, only this commits
 // the statement.
-func toTheEnd(ctx context.Context, db interface {
+func drainingQuery(ctx context.Context, db interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}) ask {
+}) tokenQuery {
 	return func(query string, args ...any) (t Token, _ error) {
 		rows, err := db.QueryContext(ctx, query, args...)
 		if err != nil {
@@ -264,7 +264,7 @@ func (g *SQLGuard) statements() (statements, error) {
 	if !ok {
 		return s, invalidf("%d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
 	}
-	if !tableName.MatchString(g.table) {
+	if !validTableName.MatchString(g.table) {
 		return s, invalidf("%q cannot be the name of the table: use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
 	}
 	for _, statement := range []*string{&s.create, &s.raise, &s.read} {

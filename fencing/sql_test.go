@@ -15,17 +15,17 @@ import (
 
 var errTest = errors.New("on purpose")
 
-func TestNewSQLGuardDoesNoIO(t *testing.T) {
-	d := &database{}
+func TestNewSQLGuard_DoesNoIO(t *testing.T) {
+	d := &fakeDB{}
 	fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
-	if got := d.asked(); got != "" {
+	if got := d.takeLog(); got != "" {
 		t.Errorf("the database was asked: %s", got)
 	}
 }
 
 // What is wrong about a guard is told by each of its methods, and nothing is asked.
-func TestSQLGuardRefusesWhatItCannotUse(t *testing.T) {
-	d := &database{}
+func TestSQLGuard_RejectsInvalidConfig(t *testing.T) {
+	d := &fakeDB{}
 	db := d.open(t)
 	const dialect = "fencing: 0 is not a dialect: use PostgreSQL, SQLite or MySQL"
 	const table = "fencing: %q cannot be the name of the table: use up to 63 letters, digits and underscores, as in billing_tokens"
@@ -48,13 +48,13 @@ func TestSQLGuardRefusesWhatItCannotUse(t *testing.T) {
 			}
 		}
 	}
-	if got := d.asked(); strings.Contains(got, "raise") {
+	if got := d.takeLog(); strings.Contains(got, "raise") {
 		t.Errorf("the database was asked: %s", got)
 	}
 }
 
 // What the database answers is the highest token. Only the guard's own token, given back, is a yes.
-func TestSQLGuardTakesNoOddAnswerForAYes(t *testing.T) {
+func TestSQLGuard_RejectsUnexpectedReply(t *testing.T) {
 	for name, test := range map[string]struct {
 		rows []driver.Value
 		want string // part of the error
@@ -67,7 +67,7 @@ func TestSQLGuardTakesNoOddAnswerForAYes(t *testing.T) {
 		"an error before the answer": {[]driver.Value{errTest}, "token 7 not checked: on purpose"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := &database{rows: test.rows}
+			d := &fakeDB{rows: test.rows}
 			guard := fencing.NewSQLGuard(d.open(t), fencing.SQLite)
 			for call, err := range map[string]error{
 				"Check": guard.Check(t.Context(), "a", 7),
@@ -84,19 +84,19 @@ func TestSQLGuardTakesNoOddAnswerForAYes(t *testing.T) {
 	}
 }
 
-func TestSQLGuardTxEndsItsTransaction(t *testing.T) {
-	d := &database{rows: []driver.Value{int64(7)}}
+func TestSQLGuard_TxCommitsOrRollsBack(t *testing.T) {
+	d := &fakeDB{rows: []driver.Value{int64(7)}}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
 	if err := guard.Check(t.Context(), "a", 7); err != nil { // so that there is a connection
 		t.Fatal(err)
 	}
-	d.asked()
+	d.takeLog()
 	for _, test := range []struct {
-		name  string
-		token fencing.Token
-		fn    func(*sql.Tx) error
-		want  error
-		asked string
+		name    string
+		token   fencing.Token
+		fn      func(*sql.Tx) error
+		want    error
+		wantLog string
 	}{
 		{"success", 7, writeNothing, nil, "begin, raise a to 7, commit"},
 		{"stale", 6, writeNothing, fencing.ErrStale, "begin, raise a to 6, rollback"},
@@ -105,8 +105,8 @@ func TestSQLGuardTxEndsItsTransaction(t *testing.T) {
 		if err := guard.Tx(t.Context(), "a", test.token, test.fn); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", test.name, err, test.want)
 		}
-		if got := d.asked(); got != test.asked {
-			t.Errorf("%s: the database was asked: %s; want %s", test.name, got, test.asked)
+		if got := d.takeLog(); got != test.wantLog {
+			t.Errorf("%s: the database was asked: %s; want %s", test.name, got, test.wantLog)
 		}
 	}
 
@@ -118,26 +118,26 @@ func TestSQLGuardTxEndsItsTransaction(t *testing.T) {
 		}()
 		_ = guard.Tx(t.Context(), "a", 7, func(*sql.Tx) error { panic(errTest) })
 	}()
-	if got, want := d.asked(), "begin, raise a to 7, rollback"; got != want {
+	if got, want := d.takeLog(), "begin, raise a to 7, rollback"; got != want {
 		t.Errorf("panic: the database was asked: %s; want %s", got, want)
 	}
 }
 
-func TestSQLGuardTxBeginsWithItsOptions(t *testing.T) {
-	d := &database{rows: []driver.Value{int64(7)}}
+func TestSQLGuard_TxUsesOptions(t *testing.T) {
+	d := &fakeDB{rows: []driver.Value{int64(7)}}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
 	serializable := guard.WithTxOptions(&sql.TxOptions{Isolation: sql.LevelSerializable})
 	if err := errors.Join(serializable.Tx(t.Context(), "a", 7, writeNothing), guard.Tx(t.Context(), "a", 7, writeNothing)); err != nil {
 		t.Fatal(err)
 	}
 	const transaction = "begin, raise a to 7, commit"
-	if got, want := d.asked(), "connect, isolate Serializable, "+transaction+", "+transaction; got != want {
+	if got, want := d.takeLog(), "connect, isolate Serializable, "+transaction+", "+transaction; got != want {
 		t.Errorf("the database was asked: %s; want %s", got, want)
 	}
 }
 
-func TestSQLGuardTxReportsAFailedCommit(t *testing.T) {
-	d := &database{rows: []driver.Value{int64(7)}, commitErr: errTest}
+func TestSQLGuard_TxReportsFailedCommit(t *testing.T) {
+	d := &fakeDB{rows: []driver.Value{int64(7)}, commitErr: errTest}
 	err := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL).Tx(t.Context(), "a", 7, writeNothing)
 	if !errors.Is(err, errTest) || errors.Is(err, fencing.ErrStale) {
 		t.Errorf("got %v, want %v", err, errTest)
@@ -145,9 +145,9 @@ func TestSQLGuardTxReportsAFailedCommit(t *testing.T) {
 }
 
 // database/sql rolls back when the context ends, and then reports no more than that the transaction is over.
-func TestSQLGuardTxTellsThatItsContextEnded(t *testing.T) {
+func TestSQLGuard_TxReportsCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &database{rows: []driver.Value{int64(7)}}
+		d := &fakeDB{rows: []driver.Value{int64(7)}}
 		ctx, cancel := context.WithCancel(t.Context())
 		err := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL).Tx(ctx, "a", 7, func(*sql.Tx) error {
 			cancel()
@@ -160,8 +160,8 @@ func TestSQLGuardTxTellsThatItsContextEnded(t *testing.T) {
 	})
 }
 
-func TestSQLGuardAsksNothingForWhatIsNoToken(t *testing.T) {
-	d := &database{}
+func TestSQLGuard_RejectsInvalidTokenWithoutIO(t *testing.T) {
+	d := &fakeDB{}
 	db := d.open(t)
 	guard := fencing.NewSQLGuard(db, fencing.PostgreSQL)
 	for _, err := range []error{
@@ -173,22 +173,22 @@ func TestSQLGuardAsksNothingForWhatIsNoToken(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if got := d.asked(); got != "" {
+	if got := d.takeLog(); got != "" {
 		t.Errorf("the database was asked: %s", got)
 	}
 }
 
 func writeNothing(*sql.Tx) error { return nil }
 
-func TestCheckAll_LocksRowsInOrder(t *testing.T) {
-	d := &database{echo: true}
+func TestSQLGuard_CheckAllLocksRowsInOrder(t *testing.T) {
+	d := &fakeDB{echo: true}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.SQLite)
 	for _, names := range [][]string{nil, {"b", "a"}} {
 		if err := guard.CheckAll(t.Context(), names, 7); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, want := d.asked(), "connect, begin, raise a to 7, raise b to 7, commit"; got != want {
+	if got, want := d.takeLog(), "connect, begin, raise a to 7, raise b to 7, commit"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -16,13 +16,13 @@ import (
 func noWork(context.Context) error { return nil }
 
 func TestWithFence_GroupUsesOneTransaction(t *testing.T) {
-	d := &database{echo: true}
+	d := &fakeDB{echo: true}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
 	group := fakelock.New(t).Client().Group([]string{"a", "b", "c"}, redlock.WithFence(guard))
 	if err := redlock.Do(t.Context(), group, noWork); err != nil {
 		t.Fatal(err)
 	}
-	if got := d.asked(); strings.Count(got, "raise") != 3 || strings.Count(got, "commit") != 1 {
+	if got := d.takeLog(); strings.Count(got, "raise") != 3 || strings.Count(got, "commit") != 1 {
 		t.Errorf("got %s, want three checks and one commit", got)
 	}
 }
@@ -34,20 +34,20 @@ func (g tenantGuard) Check(ctx context.Context, name string, t fencing.Token) er
 }
 
 func TestWithFence_CallsOverriddenCheck(t *testing.T) {
-	d := &database{echo: true}
+	d := &fakeDB{echo: true}
 	guard := tenantGuard{fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)}
 	group := fakelock.New(t).Client().Group([]string{"a", "b"}, redlock.WithFence(guard))
 	if err := redlock.Do(t.Context(), group, noWork); err != nil {
 		t.Fatal(err)
 	}
-	if got := d.asked(); strings.Count(got, "raise tenant:") != 2 {
+	if got := d.takeLog(); strings.Count(got, "raise tenant:") != 2 {
 		t.Errorf("got %s, want two prefixed names", got)
 	}
 }
 
 func TestLead_StopsOnInvalidFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db := new(database).open(t)
+		db := new(fakeDB).open(t)
 		postgres := fencing.NewSQLGuard(db, fencing.PostgreSQL)
 		client := fakelock.New(t).Client()
 		for name, guard := range map[string]fencing.Guard{

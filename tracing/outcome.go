@@ -39,10 +39,10 @@ const (
 	failed    outcome = "failed"    // anything else
 )
 
-// outcomes are the results for errors. If an error matches several, the first one counts.
-var outcomes = []struct {
-	err error
-	is  outcome
+// errorOutcomes are the results for errors. If an error matches several, the first one counts.
+var errorOutcomes = []struct {
+	err     error
+	outcome outcome
 }{
 	{redlock.ErrClosed, closed},
 	{redlock.ErrInvalid, invalid},
@@ -60,9 +60,9 @@ func outcomeOf(err error) outcome {
 	if err == nil {
 		return succeeded
 	}
-	for _, o := range outcomes {
+	for _, o := range errorOutcomes {
 		if errors.Is(err, o.err) {
-			return o.is
+			return o.outcome
 		}
 	}
 	return failed

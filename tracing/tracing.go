@@ -29,16 +29,16 @@ const ScopeName = "github.com/redquorum/locks/tracing"
 type Option func(c *config)
 
 type config struct {
-	tracers trace.TracerProvider
-	meters  metric.MeterProvider
-	labels  func(a redlock.Acquisition) []attribute.KeyValue
+	tracerProvider trace.TracerProvider
+	meterProvider  metric.MeterProvider
+	labels         func(a redlock.Acquisition) []attribute.KeyValue
 }
 
 // WithTracerProvider sets where spans go. Default: the global provider.
 func WithTracerProvider(p trace.TracerProvider) Option {
 	return func(c *config) {
 		if p != nil {
-			c.tracers = p
+			c.tracerProvider = p
 		}
 	}
 }
@@ -47,7 +47,7 @@ func WithTracerProvider(p trace.TracerProvider) Option {
 func WithMeterProvider(p metric.MeterProvider) Option {
 	return func(c *config) {
 		if p != nil {
-			c.meters = p
+			c.meterProvider = p
 		}
 	}
 }
@@ -63,21 +63,21 @@ func WithLabels(f func(a redlock.Acquisition) []attribute.KeyValue) Option {
 // span is the span in the context that you acquired the lock with. Each span is made when it ends, so your calls do not
 // wait for it. Close the client, or call detach, before you shut down the providers.
 func Attach(client *redlock.Client, opts ...Option) (detach func()) {
-	c := config{tracers: otel.GetTracerProvider(), meters: otel.GetMeterProvider()}
+	c := config{tracerProvider: otel.GetTracerProvider(), meterProvider: otel.GetMeterProvider()}
 	for _, o := range opts {
 		o(&c)
 	}
 	r := newRecorder(c)
-	r.start(client.Nodes())
-	stop := client.ObserveWith(keep, r.observe)
+	r.initSeries(client.Nodes())
+	stop := client.ObserveWith(captureContext, r.observe)
 	return sync.OnceFunc(func() {
 		stop()
-		r.forget()
+		r.decrementAll()
 	})
 }
 
-// keep returns what a span needs from the caller's context. When the span is made, this context may belong to another
+// captureContext returns what a span needs from the caller's context. When the span is made, this context may belong to another
 // request.
-func keep(ctx context.Context) context.Context {
+func captureContext(ctx context.Context) context.Context {
 	return trace.ContextWithSpan(baggage.ContextWithBaggage(ctx, baggage.FromContext(ctx)), trace.SpanFromContext(ctx))
 }

@@ -31,7 +31,7 @@ import (
 var update = flag.Bool("update", false, "write testdata/names.txt anew")
 
 // scope is a client that is observed in a bubble.
-type scope struct {
+type fixture struct {
 	*fakelock.Fake
 	t      *testing.T
 	attach func() (detach func())
@@ -41,10 +41,10 @@ type scope struct {
 	reader *metric.ManualReader
 }
 
-func observed(t *testing.T, f func(t *testing.T, s *scope), opts ...tracing.Option) {
+func runTraced(t *testing.T, f func(t *testing.T, s *fixture), opts ...tracing.Option) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &scope{
+		s := &fixture{
 			Fake: fakelock.New(t, fakelock.WithClientOptions(redlock.WithNodeTimeout(100*time.Millisecond))), t: t,
 			spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader(),
 		}
@@ -60,21 +60,21 @@ func observed(t *testing.T, f func(t *testing.T, s *scope), opts ...tracing.Opti
 var allUp = map[string]int64{"redlock.node=Node(0)": 0, "redlock.node=Node(1)": 0, "redlock.node=Node(2)": 0}
 
 // settle waits until the observer knows everything.
-func settle() {
+func awaitEvents() {
 	time.Sleep(10 * time.Millisecond)
 	synctest.Wait()
 }
 
 // ended returns the spans that have ended, in their order.
-func (s *scope) ended() tracetest.SpanStubs {
-	settle()
+func (s *fixture) endedSpans() tracetest.SpanStubs {
+	awaitEvents()
 	return s.spans.GetSpans()
 }
 
 // measured returns the values of a metric, by attributes: the sum of a counter, or the count of a histogram.
-func (s *scope) measured(name string) map[string]int64 {
+func (s *fixture) metricValues(name string) map[string]int64 {
 	s.t.Helper()
-	settle()
+	awaitEvents()
 	got := map[string]int64{}
 	for _, m := range s.collect() {
 		if m.Name != name {
@@ -83,18 +83,18 @@ func (s *scope) measured(name string) map[string]int64 {
 		switch data := m.Data.(type) {
 		case metricdata.Sum[int64]:
 			for _, p := range data.DataPoints {
-				got[text(p.Attributes.ToSlice())] = p.Value
+				got[formatAttrs(p.Attributes.ToSlice())] = p.Value
 			}
 		case metricdata.Histogram[float64]:
 			for _, p := range data.DataPoints {
-				got[text(p.Attributes.ToSlice())] = int64(p.Count)
+				got[formatAttrs(p.Attributes.ToSlice())] = int64(p.Count)
 			}
 		}
 	}
 	return got
 }
 
-func (s *scope) collect() []metricdata.Metrics {
+func (s *fixture) collect() []metricdata.Metrics {
 	s.t.Helper()
 	var all metricdata.ResourceMetrics
 	if err := s.reader.Collect(context.Background(), &all); err != nil {
@@ -106,7 +106,7 @@ func (s *scope) collect() []metricdata.Metrics {
 	return all.ScopeMetrics[0].Metrics
 }
 
-func text(attrs []attribute.KeyValue) string {
+func formatAttrs(attrs []attribute.KeyValue) string {
 	var all []string
 	for _, a := range attrs {
 		all = append(all, string(a.Key)+"="+a.Value.Emit())
@@ -114,7 +114,7 @@ func text(attrs []attribute.KeyValue) string {
 	return strings.Join(all, " ")
 }
 
-func value(attrs []attribute.KeyValue, key string) string {
+func attrValue(attrs []attribute.KeyValue, key string) string {
 	for _, a := range attrs {
 		if string(a.Key) == key {
 			return a.Value.Emit()
@@ -123,9 +123,9 @@ func value(attrs []attribute.KeyValue, key string) string {
 	return ""
 }
 
-func (s *scope) wantMeasured(name string, want map[string]int64) {
+func (s *fixture) wantMetric(name string, want map[string]int64) {
 	s.t.Helper()
-	if got := s.measured(name); !maps.Equal(got, want) {
+	if got := s.metricValues(name); !maps.Equal(got, want) {
 		s.t.Errorf("%s: %v, want %v", name, got, want)
 	}
 }
@@ -137,8 +137,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestAJobUnderALockIsThreeSpansOfItsCaller(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_RecordsChildSpans(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		ctx, parent := s.tracer.Tracer("test").Start(t.Context(), "request")
 		for i := range 3 {
 			s.Node(i).Delay(10 * time.Millisecond)
@@ -148,7 +148,7 @@ func TestAJobUnderALockIsThreeSpansOfItsCaller(t *testing.T) {
 			time.Sleep(time.Second)
 			return nil
 		}))
-		spans := s.ended()
+		spans := s.endedSpans()
 		want := []struct {
 			name     string
 			from, to time.Duration
@@ -168,36 +168,36 @@ func TestAJobUnderALockIsThreeSpansOfItsCaller(t *testing.T) {
 			if span.Parent.SpanID() != parent.SpanContext().SpanID() || span.Status.Code != codes.Unset {
 				t.Errorf("span %q: parent %v, status %v", span.Name, span.Parent.SpanID(), span.Status)
 			}
-			if value(span.Attributes, "redlock.name") != "a" || value(span.Attributes, "redlock.acquisition") != value(spans[0].Attributes, "redlock.acquisition") {
-				t.Errorf("span %q: %s", span.Name, text(span.Attributes))
+			if attrValue(span.Attributes, "redlock.name") != "a" || attrValue(span.Attributes, "redlock.acquisition") != attrValue(spans[0].Attributes, "redlock.acquisition") {
+				t.Errorf("span %q: %s", span.Name, formatAttrs(span.Attributes))
 			}
 		}
-		if granted := value(spans[0].Attributes, "redlock.granted"); granted != "2" && granted != "3" {
+		if granted := attrValue(spans[0].Attributes, "redlock.granted"); granted != "2" && granted != "3" {
 			t.Errorf("%s masters granted", granted)
 		}
-		s.wantMeasured("redlock.acquire.duration", map[string]int64{"redlock.outcome=ok redlock.primitive=mutex": 1})
-		s.wantMeasured("redlock.lease.active", map[string]int64{"redlock.primitive=mutex": 0})
+		s.wantMetric("redlock.acquire.duration", map[string]int64{"redlock.outcome=ok redlock.primitive=mutex": 1})
+		s.wantMetric("redlock.lease.active", map[string]int64{"redlock.primitive=mutex": 0})
 	})
 }
 
 // reused is a context like gin's: after a request, the next one gets it.
-type reused struct {
+type pooledContext struct {
 	context.Context
-	t    *testing.T
-	over bool // the request that it was made for has ended
+	t        *testing.T
+	recycled bool // the request that it was made for has ended
 }
 
-func (r *reused) Value(key any) any {
-	if r.over {
+func (r *pooledContext) Value(key any) any {
+	if r.recycled {
 		r.t.Errorf("%T is looked up in another request", key)
 	}
 	return r.Context.Value(key)
 }
 
-func TestSpansStayInTheTraceOfTheirCallerIfItsContextIsReused(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_SurvivesContextReuse(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		request, parent := s.tracer.Tracer("test").Start(t.Context(), "request")
-		ctx := &reused{Context: request, t: t}
+		ctx := &pooledContext{Context: request, t: t}
 		must(t, redlock.Do(ctx, s.Client().Mutex("a"), func(context.Context) error { return nil }))
 		_, err := s.Client().Mutex("").Acquire(ctx)
 		if err == nil {
@@ -205,11 +205,11 @@ func TestSpansStayInTheTraceOfTheirCallerIfItsContextIsReused(t *testing.T) {
 		}
 		lost, err := s.Client().Mutex("b").Acquire(ctx)
 		must(t, err)
-		ctx.over = true
+		ctx.recycled = true
 		ctx.Context, _ = s.tracer.Tracer("test").Start(t.Context(), "another request")
 		must(t, lost.Extend(t.Context(), time.Second))
 		s.Lose("b")
-		spans := s.ended()
+		spans := s.endedSpans()
 		if len(spans) != 7 {
 			t.Errorf("%d spans, want 7", len(spans))
 		}
@@ -221,8 +221,8 @@ func TestSpansStayInTheTraceOfTheirCallerIfItsContextIsReused(t *testing.T) {
 	})
 }
 
-func TestContentionIsNoErrorAndAnOutageIsOne(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_SeparatesContentionFromOutage(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		s.Hold("a")
 		try := func(wait time.Duration) {
 			ctx, cancel := context.WithTimeout(t.Context(), wait)
@@ -242,69 +242,69 @@ func TestContentionIsNoErrorAndAnOutageIsOne(t *testing.T) {
 		s.Node(1).Stop()
 		try(time.Second)
 		var got []string
-		for _, span := range s.ended() {
-			got = append(got, fmt.Sprintf("%s %v", value(span.Attributes, "redlock.outcome"), span.Status.Code))
+		for _, span := range s.endedSpans() {
+			got = append(got, fmt.Sprintf("%s %v", attrValue(span.Attributes, "redlock.outcome"), span.Status.Code))
 		}
 		if want := []string{"held Unset", "expired Unset", "no_quorum Error"}; !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
-		s.wantMeasured("redlock.node.down", map[string]int64{"redlock.node=Node(0)": 1, "redlock.node=Node(1)": 1, "redlock.node=Node(2)": 0})
+		s.wantMetric("redlock.node.down", map[string]int64{"redlock.node=Node(0)": 1, "redlock.node=Node(1)": 1, "redlock.node=Node(2)": 0})
 		s.Node(0).Start()
 		s.Node(1).Start()
 		must(t, redlock.Do(t.Context(), s.Client().Mutex("a"), func(context.Context) error { return nil }))
-		s.wantMeasured("redlock.node.down", allUp)
+		s.wantMetric("redlock.node.down", allUp)
 	})
 }
 
 // A majority decides. What the last master would have said does not matter.
-func TestAnAnswerThatNobodyWaitedForIsNotCounted(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_IgnoresUnawaitedVotes(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		s.Hold("a")
 		s.Node(2).Delay(50 * time.Millisecond)
 		_, err := s.Client().Mutex("a").TryAcquire(t.Context())
 		if !errors.Is(err, redlock.ErrNotAcquired) {
 			t.Fatal(err)
 		}
-		s.wantMeasured("redlock.node.answers", map[string]int64{
+		s.wantMetric("redlock.node.answers", map[string]int64{
 			"redlock.node=Node(0) redlock.vote=refused": 1, "redlock.node=Node(1) redlock.vote=refused": 1,
 		})
-		if votes := s.ended()[0].Events; len(votes) != 2 {
+		if votes := s.endedSpans()[0].Events; len(votes) != 2 {
 			t.Errorf("the span tells of the votes %v, want two", votes)
 		}
 	})
 }
 
 // An alert on the first loss compares it with the time before.
-func TestWhatAlertsWatchIsThereFromTheStart(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
-		s.wantMeasured("redlock.node.down", allUp)
-		s.wantMeasured("redlock.quorum.missing", map[string]int64{"": 0})
-		s.wantMeasured("redlock.lease.lost", map[string]int64{"": 0})
+func TestAttach_InitializesAlertSeries(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
+		s.wantMetric("redlock.node.down", allUp)
+		s.wantMetric("redlock.quorum.missing", map[string]int64{"": 0})
+		s.wantMetric("redlock.lease.lost", map[string]int64{"": 0})
 		_, err := s.Client().Mutex("a").Acquire(t.Context())
 		must(t, err)
 		s.Lose("a")
-		s.wantMeasured("redlock.lease.lost", map[string]int64{"": 1})
+		s.wantMetric("redlock.lease.lost", map[string]int64{"": 1})
 	})
 }
 
 // Do waits through an outage, so there is no error to count.
-func TestAnOutageIsCountedWhileItLasts(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_ReportsOngoingOutage(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		s.Node(0).Stop()
 		s.Node(1).Stop()
 		time.AfterFunc(100*time.Second, func() {
-			s.wantMeasured("redlock.quorum.missing", map[string]int64{"": 1})
+			s.wantMetric("redlock.quorum.missing", map[string]int64{"": 1})
 			s.Node(0).Start()
 			s.Node(1).Start()
 		})
 		must(t, redlock.Do(t.Context(), s.Client().Mutex("a"), func(context.Context) error { return nil }))
-		s.wantMeasured("redlock.quorum.missing", map[string]int64{"": 0})
+		s.wantMetric("redlock.quorum.missing", map[string]int64{"": 0})
 	})
 }
 
 // Each span and measurement belongs to its own acquisition, even if many callers hold the same name.
-func TestSpansOfConcurrentHoldersAreNotMixedUp(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_SeparatesConcurrentHolders(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		var g sync.WaitGroup
 		for i := range 32 {
 			g.Go(func() {
@@ -321,11 +321,11 @@ func TestSpansOfConcurrentHoldersAreNotMixedUp(t *testing.T) {
 			})
 		}
 		time.Sleep(50 * time.Millisecond)
-		s.wantMeasured("redlock.lease.active", map[string]int64{"redlock.primitive=reader": 32})
+		s.wantMetric("redlock.lease.active", map[string]int64{"redlock.primitive=reader": 32})
 		g.Wait()
 		traces := map[string][]tracetest.SpanStub{}
-		for _, span := range s.ended() {
-			id := value(span.Attributes, "redlock.acquisition")
+		for _, span := range s.endedSpans() {
+			id := attrValue(span.Attributes, "redlock.acquisition")
 			traces[id] = append(traces[id], span)
 		}
 		held := map[time.Duration]bool{}
@@ -341,8 +341,8 @@ func TestSpansOfConcurrentHoldersAreNotMixedUp(t *testing.T) {
 	})
 }
 
-func TestDetachTakesBackWhatIsCounted(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_DetachResetsCounters(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		lease, err := s.Client().Mutex("a").Acquire(t.Context())
 		must(t, err)
 		s.Node(0).Stop()
@@ -355,37 +355,37 @@ func TestDetachTakesBackWhatIsCounted(t *testing.T) {
 		s.Node(0).Start()
 		s.Node(1).Start()
 		must(t, lease.Release(t.Context()))
-		if n := len(s.ended()); n != 1 {
+		if n := len(s.endedSpans()); n != 1 {
 			t.Errorf("%d spans, want that of the acquire", n)
 		}
-		s.wantMeasured("redlock.lease.active", map[string]int64{"redlock.primitive=mutex": 0})
-		s.wantMeasured("redlock.node.down", allUp)
-		s.wantMeasured("redlock.quorum.missing", map[string]int64{"": 0})
+		s.wantMetric("redlock.lease.active", map[string]int64{"redlock.primitive=mutex": 0})
+		s.wantMetric("redlock.node.down", allUp)
+		s.wantMetric("redlock.quorum.missing", map[string]int64{"": 0})
 	})
 }
 
 // Leases from before Attach are not counted, neither at their beginning nor at their end.
-func TestLeasesFromBeforeAreNotCounted(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_IgnoresEarlierLeases(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		s.detach()
 		lease, err := s.Client().Mutex("a").Acquire(t.Context())
 		must(t, err)
 		defer s.attach()()
 		must(t, lease.Release(t.Context()))
-		s.wantMeasured("redlock.lease.active", map[string]int64{})
+		s.wantMetric("redlock.lease.active", map[string]int64{})
 	})
 }
 
-func TestLabelsOfOnesOwn(t *testing.T) {
+func TestWithLabels_AddsAttributes(t *testing.T) {
 	byTenant := func(a redlock.Acquisition) []attribute.KeyValue {
 		tenant, _, _ := strings.Cut(a.Name, ":")
 		return []attribute.KeyValue{attribute.String("tenant", tenant)}
 	}
-	observed(t, func(t *testing.T, s *scope) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		for _, name := range []string{"red:1", "red:2", "blue:1"} {
 			must(t, redlock.Do(t.Context(), s.Client().Mutex(name), func(context.Context) error { return nil }))
 		}
-		s.wantMeasured("redlock.acquire.duration", map[string]int64{
+		s.wantMetric("redlock.acquire.duration", map[string]int64{
 			"redlock.outcome=ok redlock.primitive=mutex tenant=red": 2, "redlock.outcome=ok redlock.primitive=mutex tenant=blue": 1,
 		})
 	}, tracing.WithLabels(byTenant))
@@ -393,8 +393,8 @@ func TestLabelsOfOnesOwn(t *testing.T) {
 
 // Dashboards and alerts depend on these names. They are in testdata/names.txt, and docs/observability.md must list
 // them.
-func TestNamesStayAsTheyAre(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+func TestAttach_NamesAreStable(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		lost, err := s.Client().Mutex("a").Acquire(t.Context())
 		must(t, err)
 		must(t, lost.Extend(t.Context(), time.Second))
@@ -407,7 +407,7 @@ func TestNamesStayAsTheyAre(t *testing.T) {
 		if _, err := s.Client().Mutex("c").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
 			t.Fatal(err)
 		}
-		names := namesOf(s.ended(), s.collect())
+		names := namesOf(s.endedSpans(), s.collect())
 		const file = "testdata/names.txt"
 		if *update {
 			must(t, os.WriteFile(file, []byte(names), 0o600))

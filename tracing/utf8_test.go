@@ -23,10 +23,10 @@ func (echoGuard) Check(_ context.Context, name string, _ fencing.Token) error {
 }
 
 func TestAttach_ExportsValidUTF8(t *testing.T) {
-	observed(t, func(t *testing.T, s *scope) {
+	runTraced(t, func(t *testing.T, s *fixture) {
 		_, _ = s.Client().Mutex("order:\xff", redlock.WithFence(echoGuard{})).TryAcquire(t.Context())
-		span := s.ended()[0]
-		for _, got := range []string{text(span.Attributes), span.Status.Description, fmt.Sprint(s.measured("redlock.acquire.duration"))} {
+		span := s.endedSpans()[0]
+		for _, got := range []string{formatAttrs(span.Attributes), span.Status.Description, fmt.Sprint(s.metricValues("redlock.acquire.duration"))} {
 			// Slices are printed as JSON, which escapes invalid bytes.
 			if !utf8.ValidString(got) || strings.Contains(got, `\ufffd`) || !strings.Contains(got, "order:\uFFFD") {
 				t.Errorf("exported %q, want the invalid byte replaced", got)

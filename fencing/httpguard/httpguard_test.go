@@ -24,7 +24,7 @@ func serve(guard fencing.Guard, values ...string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestMiddlewareLetsOnlyTheLatestHolderThrough(t *testing.T) {
+func TestMiddleware_RejectsStaleToken(t *testing.T) {
 	guard := fencing.NewMemoryGuard()
 	for _, step := range []struct {
 		token string
@@ -45,7 +45,7 @@ func TestMiddlewareLetsOnlyTheLatestHolderThrough(t *testing.T) {
 	}
 }
 
-func TestMiddlewareRefusesWhatIsNotAToken(t *testing.T) {
+func TestMiddleware_RejectsMalformedToken(t *testing.T) {
 	guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
 		return errors.New("asked")
 	})
@@ -63,7 +63,7 @@ func TestMiddlewareRefusesWhatIsNotAToken(t *testing.T) {
 	}
 }
 
-func TestMiddlewareRefusesWhatTheGuardCannotTell(t *testing.T) {
+func TestMiddleware_HidesGuardFailure(t *testing.T) {
 	w := serve(fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
 		return errors.New("dial db.internal: refused")
 	}), "33")
@@ -75,7 +75,7 @@ func TestMiddlewareRefusesWhatTheGuardCannotTell(t *testing.T) {
 	}
 }
 
-func TestTokenReadsWhatSetTokenWrites(t *testing.T) {
+func TestToken_RoundTrip(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPut, "/", http.NoBody)
 	for _, want := range []fencing.Token{33, 34} {
 		httpguard.SetToken(r, want)

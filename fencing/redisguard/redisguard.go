@@ -35,16 +35,16 @@ import (
 )
 
 //go:embed guard.lua
-var source string
+var guardSource string
 
-var script = redis.NewScript(source)
+var guardScript = redis.NewScript(guardSource)
 
-// infix is between the hash tag and the key in the name of a token's key.
-const infix = ":fencing:"
+// tokenInfix is between the hash tag and the key in the name of a token's key.
+const tokenInfix = ":fencing:"
 
 // Guard is a fencing.Guard that keeps its tokens in Redis. It is safe for concurrent use, by any number of processes.
 type Guard struct {
-	redis redis.Scripter
+	client redis.Scripter
 }
 
 var _ fencing.Guard = (*Guard)(nil)
@@ -53,7 +53,7 @@ var _ fencing.Guard = (*Guard)(nil)
 // master. It does no I/O. c stays yours, and its time limits apply. A call stops at the end of its context only if you
 // set redis.Options.ContextTimeoutEnabled.
 func New(c redis.Scripter) *Guard {
-	return &Guard{redis: c}
+	return &Guard{client: c}
 }
 
 // Set is [Guard.SetUnder] with key as the name. Prefer SetUnder unless the lock is named like the key: Set does not see
@@ -74,39 +74,39 @@ func (g *Guard) Set(ctx context.Context, key string, value any, t fencing.Token)
 // had ended before. With any other error the value may have been written, as the answer may have been lost. Then the
 // same holder may write again.
 func (g *Guard) SetUnder(ctx context.Context, name, key string, value any, t fencing.Token) error {
-	if tag, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(tag, "{") && strings.HasPrefix(rest, infix) {
-		return fmt.Errorf("redisguard: the key %q could be the token of another key: choose one that does not begin with a hash tag followed by %q", key, infix)
+	if tag, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(tag, "{") && strings.HasPrefix(rest, tokenInfix) {
+		return fmt.Errorf("redisguard: the key %q could be the token of another key: choose one that does not begin with a hash tag followed by %q", key, tokenInfix)
 	}
-	switch g.redis.(type) {
+	switch g.client.(type) {
 	case *redis.ClusterClient, *redis.Ring: // a ring would silently write the value to the token's shard
 		if tag := hashslot.Tag(name); tag != hashslot.Tag(key) {
 			return fmt.Errorf("%w: key %q needs the hash tag {%s} of lock %q", fencing.ErrInvalid, key, tag, name)
 		}
 	}
-	return g.run(ctx, name, t, []string{tokenKey(name), key}, int64(t), value)
+	return g.runScript(ctx, name, t, []string{tokenKey(name), key}, int64(t), value)
 }
 
 // Check accepts t unless a higher token was accepted for name: see fencing.Guard. A name has the same token as the key
 // of that name in Set.
 func (g *Guard) Check(ctx context.Context, name string, t fencing.Token) error {
-	return g.run(ctx, name, t, []string{tokenKey(name)}, int64(t))
+	return g.runScript(ctx, name, t, []string{tokenKey(name)}, int64(t))
 }
 
-func (g *Guard) run(ctx context.Context, name string, t fencing.Token, keys []string, args ...any) error {
+func (g *Guard) runScript(ctx context.Context, name string, t fencing.Token, keys []string, args ...any) error {
 	if err := ctx.Err(); err != nil {
-		return undecided(name, t, err)
+		return uncheckedError(name, t, err)
 	}
 	if t <= 0 {
 		return fmt.Errorf("redisguard: %q: %d is not a token: tokens are positive", name, t)
 	}
-	reply, err := script.Run(ctx, g.redis, keys, args...).Text()
+	reply, err := guardScript.Run(ctx, g.client, keys, args...).Text()
 	if err != nil {
-		return undecided(name, t, err)
+		return uncheckedError(name, t, err)
 	}
 	highest, err := strconv.ParseInt(reply, 10, 64)
 	switch seen := fencing.Token(highest); {
 	case err != nil || seen < t:
-		return undecided(name, t, fmt.Errorf("unexpected reply: %.40q", reply))
+		return uncheckedError(name, t, fmt.Errorf("unexpected reply: %.40q", reply))
 	case seen > t:
 		return fmt.Errorf("%w: %q: %d is lower than %d, the highest seen", fencing.ErrStale, name, t, seen)
 	default:
@@ -116,10 +116,10 @@ func (g *Guard) run(ctx context.Context, name string, t fencing.Token, keys []st
 
 // tokenKey is the key with the token, in the same hash slot as key.
 func tokenKey(key string) string {
-	return "{" + hashslot.Tag(key) + "}" + infix + key
+	return "{" + hashslot.Tag(key) + "}" + tokenInfix + key
 }
 
-// undecided is the error if there was no usable answer. The script may have run.
-func undecided(name string, t fencing.Token, err error) error {
+// uncheckedError is the error if there was no usable answer. The script may have run.
+func uncheckedError(name string, t fencing.Token, err error) error {
 	return fmt.Errorf("redisguard: %q: token %d: %w", name, t, err)
 }

@@ -14,20 +14,20 @@ import (
 
 // server answers every script with the same reply. The script itself is tried on real servers, in the module
 // integration.
-type server struct {
+type fakeScripter struct {
 	redis.Scripter // what is not used here
 	reply          any
 	err            error
 	keys           []string // of the last script
 }
 
-func (s *server) EvalSha(_ context.Context, _ string, keys []string, _ ...any) *redis.Cmd {
+func (s *fakeScripter) EvalSha(_ context.Context, _ string, keys []string, _ ...any) *redis.Cmd {
 	s.keys = keys
 	return redis.NewCmdResult(s.reply, s.err)
 }
 
 // The answer is the highest token. Only the guard's own token, given back, is a yes.
-func TestOnlyTheTokenItselfIsAYes(t *testing.T) {
+func TestGuard_AcceptsOnlyEchoedToken(t *testing.T) {
 	errTest := errors.New("on purpose")
 	for name, test := range map[string]struct {
 		reply           any
@@ -48,7 +48,7 @@ func TestOnlyTheTokenItselfIsAYes(t *testing.T) {
 		"a reply as well": {reply: "34", err: errTest},
 	} {
 		t.Run(name, func(t *testing.T) {
-			guard := redisguard.New(&server{reply: test.reply, err: test.err})
+			guard := redisguard.New(&fakeScripter{reply: test.reply, err: test.err})
 			for call, err := range map[string]error{
 				"Check": guard.Check(t.Context(), "report", 34),
 				"Set":   guard.Set(t.Context(), "report", "final", 34),
@@ -61,14 +61,14 @@ func TestOnlyTheTokenItselfIsAYes(t *testing.T) {
 	}
 }
 
-func TestSetDeclaresTheKeysOfTokenAndValue(t *testing.T) {
+func TestSet_DeclaresKeys(t *testing.T) {
 	for key, token := range map[string]string{
 		"report":     "{report}:fencing:report",
 		"{user:7}:a": "{user:7}:fencing:{user:7}:a",
 		"a{b}c":      "{b}:fencing:a{b}c",
 		"a}b":        "{20658}:fencing:a}b",
 	} {
-		s := &server{reply: "34"}
+		s := &fakeScripter{reply: "34"}
 		if err := redisguard.New(s).Set(t.Context(), key, "final", 34); err != nil {
 			t.Error(err)
 		}
@@ -78,8 +78,8 @@ func TestSetDeclaresTheKeysOfTokenAndValue(t *testing.T) {
 	}
 }
 
-func TestSetSparesTheTokensOfOtherKeys(t *testing.T) {
-	s := &server{reply: "34"}
+func TestSet_RejectsTokenKey(t *testing.T) {
+	s := &fakeScripter{reply: "34"}
 	guard := redisguard.New(s)
 	if err := guard.Check(t.Context(), "report", 34); err != nil {
 		t.Fatal(err)

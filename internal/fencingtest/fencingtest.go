@@ -26,11 +26,11 @@ type verdict int
 const (
 	accepted verdict = iota
 	stale
-	notAToken
+	invalidToken
 )
 
-// judge says which of the three possible answers a guard has given. If it is none of them, the test fails.
-func judge(tb testing.TB, err error) verdict {
+// verdictOf says which of the three possible answers a guard has given. If it is none of them, the test fails.
+func verdictOf(tb testing.TB, err error) verdict {
 	tb.Helper()
 	switch {
 	case err == nil:
@@ -38,7 +38,7 @@ func judge(tb testing.TB, err error) verdict {
 	case errors.Is(err, fencing.ErrStale):
 		return stale
 	case strings.Contains(err.Error(), "is not a token"):
-		return notAToken
+		return invalidToken
 	default:
 		tb.Fatalf("unexpected error: %v", err)
 		return 0
@@ -52,7 +52,7 @@ type step struct {
 	want  verdict
 }
 
-var cases = map[string][]step{
+var sequences = map[string][]step{
 	"the first token of a name is accepted, however low": {
 		{"a", 1, accepted},
 	},
@@ -103,12 +103,12 @@ var cases = map[string][]step{
 		{"a", 8, stale},
 	},
 	"what is not positive is no token, and not stale": {
-		{"a", 0, notAToken},
-		{"a", -1, notAToken},
-		{"a", math.MinInt64, notAToken},
+		{"a", 0, invalidToken},
+		{"a", -1, invalidToken},
+		{"a", math.MinInt64, invalidToken},
 		{"a", 1, accepted},
-		{"a", 0, notAToken},
-		{"a", -1, notAToken},
+		{"a", 0, invalidToken},
+		{"a", -1, invalidToken},
 	},
 	"the greatest numbers are told apart": {
 		{"a", math.MaxInt64 - 1, accepted},
@@ -120,22 +120,22 @@ var cases = map[string][]step{
 
 // Run tests a kind of guard. newGuard returns a guard that has seen no token yet, and that lives until the test ends.
 func Run(t *testing.T, newGuard func(t *testing.T) fencing.Guard) {
-	for name, steps := range cases {
+	for name, steps := range sequences {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			guard := newGuard(t)
 			for i, s := range steps {
-				if got := judge(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
+				if got := verdictOf(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
 					t.Errorf("step %d: Check(%.20q, %d): verdict %d, want %d", i, s.name, s.token, got, s.want)
 				}
 			}
 		})
 	}
 	for name, test := range map[string]func(t *testing.T, guard fencing.Guard){
-		"errors tell what was seen":                            errorsTell,
-		"a check whose context ended decides nothing":          contextEnded,
-		"the highest of many concurrent checks is what counts": concurrentChecks,
-		"tokens out of order":                                  outOfOrder,
+		"errors tell what was seen":                            testErrorText,
+		"a check whose context ended decides nothing":          testDoneContext,
+		"the highest of many concurrent checks is what counts": testConcurrentChecks,
+		"tokens out of order":                                  testRandomOrder,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -144,7 +144,7 @@ func Run(t *testing.T, newGuard func(t *testing.T) fencing.Guard) {
 	}
 }
 
-func errorsTell(t *testing.T, guard fencing.Guard) {
+func testErrorText(t *testing.T, guard fencing.Guard) {
 	if err := guard.Check(t.Context(), "orders/17", 34); err != nil {
 		t.Fatal(err)
 	}
@@ -161,8 +161,8 @@ func errorsTell(t *testing.T, guard fencing.Guard) {
 }
 
 // The guard must not say that the token is stale, and must not remember it.
-func contextEnded(t *testing.T, guard fencing.Guard) {
-	cancelled, cancel := context.WithCancel(t.Context())
+func testDoneContext(t *testing.T, guard fencing.Guard) {
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	expired, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
@@ -170,7 +170,7 @@ func contextEnded(t *testing.T, guard fencing.Guard) {
 	if err := guard.Check(t.Context(), "a", 2); err != nil {
 		t.Fatal(err)
 	}
-	for _, ctx := range []context.Context{cancelled, expired} {
+	for _, ctx := range []context.Context{canceled, expired} {
 		for _, token := range []fencing.Token{1, 2, 3} {
 			err := guard.Check(ctx, "a", token)
 			if !errors.Is(err, ctx.Err()) || errors.Is(err, fencing.ErrStale) {
@@ -183,7 +183,7 @@ func contextEnded(t *testing.T, guard fencing.Guard) {
 	}
 }
 
-func concurrentChecks(t *testing.T, guard fencing.Guard) {
+func testConcurrentChecks(t *testing.T, guard fencing.Guard) {
 	const tokens = 50
 	names := []string{"a", "b", "c"}
 	var wg sync.WaitGroup
@@ -210,7 +210,7 @@ func concurrentChecks(t *testing.T, guard fencing.Guard) {
 	}
 }
 
-func outOfOrder(t *testing.T, guard fencing.Guard) {
+func testRandomOrder(t *testing.T, guard fencing.Guard) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	data := make([]byte, 200)
 	for i := range data {
@@ -226,18 +226,18 @@ func Compare(t *testing.T, guard fencing.Guard, data []byte) {
 	var history []step
 	for i := 0; i+1 < len(data); i += 2 {
 		s := step{name: string(rune('a' + data[i]%4)), token: fencing.Token(int8(data[i+1]))}
-		s.want = model(history, s.name, s.token)
-		if got := judge(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
+		s.want = modelVerdict(history, s.name, s.token)
+		if got := verdictOf(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
 			t.Fatalf("after %v: Check(%q, %d): verdict %d, want %d", history, s.name, s.token, got, s.want)
 		}
 		history = append(history, s)
 	}
 }
 
-// model decides like a guard, in the simplest way: it looks at all that was accepted before.
-func model(history []step, name string, token fencing.Token) verdict {
+// modelVerdict decides like a guard, in the simplest way: it looks at all that was accepted before.
+func modelVerdict(history []step, name string, token fencing.Token) verdict {
 	if token <= 0 {
-		return notAToken
+		return invalidToken
 	}
 	for _, s := range history {
 		if s.name == name && s.want == accepted && s.token > token {

@@ -51,17 +51,17 @@ type Locker[L unlocker] struct {
 	client *redlock.Client
 	opts   []redlock.Option
 
-	mu   sync.Mutex
-	jobs map[string]context.Context // for each function, the job that asked last
-	warn sync.Once
+	mu       sync.Mutex
+	lastJob  map[string]context.Context // for each function, the job that asked last
+	warnOnce sync.Once
 }
 
 // NewLocker returns a Locker that uses locks of the client with these options. Their leases extend themselves.
 func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Locker[L] {
 	return &Locker[L]{
-		client: client,
-		opts:   append([]redlock.Option{redlock.WithAutoExtend(true)}, opts...),
-		jobs:   make(map[string]context.Context),
+		client:  client,
+		opts:    append([]redlock.Option{redlock.WithAutoExtend(true)}, opts...),
+		lastJob: make(map[string]context.Context),
 	}
 }
 
@@ -71,7 +71,7 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 // If several jobs share the lock because they have the same function, the error says so. gocron shows errors only to a
 // listener, so the first such error is also logged by slog.Default.
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
-	if _, ok := any(held{}).(L); !ok {
+	if _, ok := any(leaseUnlocker{}).(L); !ok {
 		return lock, fmt.Errorf("cronlock: a Locker of %T does not work: write NewLocker[gocron.Lock]", lock)
 	}
 	m := l.client.Mutex(key, l.opts...)
@@ -79,45 +79,45 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	if l.Wait {
 		acquire = m.Acquire
 	}
-	shared := l.shared(ctx, key)
+	collides := l.detectNameCollision(ctx, key)
 	lease, err := acquire(ctx)
-	if shared && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
+	if collides && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
 		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, so they share one lock and skip each other; "+
 			"give each its own name with gocron.WithName: %w", key, err)
-		l.warn.Do(func() { slog.Warn(err.Error()) })
+		l.warnOnce.Do(func() { slog.Warn(err.Error()) })
 	}
 	if err != nil {
 		return lock, err
 	}
-	lock, _ = any(held{lease}).(L) // as above
+	lock, _ = any(leaseUnlocker{lease}).(L) // as above
 	return lock, nil
 }
 
-// shared reports whether another job of the scheduler is named after the same function. Jobs with any other common name
+// detectNameCollision reports whether another job of the scheduler is named after the same function. Jobs with any other common name
 // may share a lock on purpose. gocron gives each job its own context, which ends when the job is removed.
-func (l *Locker[L]) shared(job context.Context, name string) bool {
+func (l *Locker[L]) detectNameCollision(job context.Context, name string) bool {
 	if !strings.Contains(name, ".") { // between package and function
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.jobs, func(_ string, other context.Context) bool { return other.Err() != nil })
-	last, ok := l.jobs[name]
-	l.jobs[name] = job //nolint:fatcontext // none is nested in another
+	maps.DeleteFunc(l.lastJob, func(_ string, other context.Context) bool { return other.Err() != nil })
+	last, ok := l.lastJob[name]
+	l.lastJob[name] = job //nolint:fatcontext // none is nested in another
 	return ok && last.Done() != job.Done()
 }
 
-// held is a lease as gocron wants it.
-type held struct{ lease *redlock.Lease }
+// leaseUnlocker is a lease as gocron wants it.
+type leaseUnlocker struct{ lease *redlock.Lease }
 
 // Unlock releases the lock, even if ctx has ended.
-func (h held) Unlock(ctx context.Context) error { return h.lease.Release(ctx) }
+func (h leaseUnlocker) Unlock(ctx context.Context) error { return h.lease.Release(ctx) }
 
 // SkipIfHeld returns a cron.JobWrapper for robfig/cron if J is cron.Job. The job runs under the lock. If somebody else
 // holds the lock, the run is skipped. report gets all other errors: the job could not run, or its lock was lost. It may
 // be nil.
 func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
-	return wrap[J](report, func(fn func(ctx context.Context) error) error {
+	return newWrapper[J](report, func(fn func(ctx context.Context) error) error {
 		_, err := redlock.TryDo(context.Background(), l, fn)
 		return err
 	})
@@ -126,13 +126,13 @@ func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) 
 // DelayIfHeld is SkipIfHeld, but it waits while somebody else holds the lock, up to the lock's redlock.WithWait. So the
 // job runs on every host, one after the other.
 func DelayIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
-	return wrap[J](report, func(fn func(ctx context.Context) error) error { return redlock.Do(context.Background(), l, fn) })
+	return newWrapper[J](report, func(fn func(ctx context.Context) error) error { return redlock.Do(context.Background(), l, fn) })
 }
 
-// wrap returns a wrapper that runs jobs with do.
-func wrap[J interface{ Run() }](report func(err error), do func(fn func(ctx context.Context) error) error) func(J) J {
+// newWrapper returns a wrapper that runs jobs with do.
+func newWrapper[J interface{ Run() }](report func(err error), do func(fn func(ctx context.Context) error) error) func(J) J {
 	return func(j J) J {
-		locked := any(job(func() {
+		locked := any(funcJob(func() {
 			err := do(func(context.Context) error {
 				j.Run()
 				return nil
@@ -145,7 +145,7 @@ func wrap[J interface{ Run() }](report func(err error), do func(fn func(ctx cont
 	}
 }
 
-type job func()
+type funcJob func()
 
 // Run runs the job.
-func (j job) Run() { j() }
+func (j funcJob) Run() { j() }

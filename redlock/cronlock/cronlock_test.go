@@ -34,7 +34,7 @@ type (
 
 func (f jobFunc) Run() { f() }
 
-func TestAJobRunsOnOneHost(t *testing.T) {
+func TestLocker_RunsJobOnOneHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		var here, there gocronLocker = cronlock.NewLocker[gocronLock](f.Client(), redlock.WithMinHold(time.Minute)), cronlock.NewLocker[gocronLock](f.Client())
@@ -66,7 +66,7 @@ func TestAJobRunsOnOneHost(t *testing.T) {
 }
 
 // gocron names jobs after their function, and gives each a context.
-func TestJobsOfOneFunctionAreToldToTakeNames(t *testing.T) {
+func TestLocker_ReportsNameCollision(t *testing.T) {
 	var log strings.Builder
 	before := slog.Default()
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
@@ -118,7 +118,7 @@ func TestJobsOfOneFunctionAreToldToTakeNames(t *testing.T) {
 	}
 }
 
-func TestALockerThatWaits(t *testing.T) {
+func TestLocker_Waits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		l := cronlock.NewLocker[gocronLock](f.Client())
@@ -135,18 +135,18 @@ func TestALockerThatWaits(t *testing.T) {
 	})
 }
 
-func TestALockerOfSomethingElse(t *testing.T) {
-	if lock, err := cronlock.NewLocker[*never](fakelock.New(t).Client()).Lock(t.Context(), "report"); err == nil {
+func TestLocker_RejectsWrongTypeArgument(t *testing.T) {
+	if lock, err := cronlock.NewLocker[*concreteLock](fakelock.New(t).Client()).Lock(t.Context(), "report"); err == nil {
 		t.Errorf("%v", lock)
 	}
 }
 
 // never is no interface.
-type never struct{}
+type concreteLock struct{}
 
-func (*never) Unlock(context.Context) error { return nil }
+func (*concreteLock) Unlock(context.Context) error { return nil }
 
-func TestAWrappedJobIsSkippedOrDelayed(t *testing.T) {
+func TestJobWrapper_SkipsOrDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		var runs atomic.Int32

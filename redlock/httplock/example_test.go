@@ -16,11 +16,11 @@ func ExampleMiddleware() {
 	}
 	defer client.Close()
 
-	alone := httplock.Middleware(func(r *http.Request) redlock.Locker {
+	lockOrder := httplock.Middleware(func(r *http.Request) redlock.Locker {
 		return client.Mutex(httplock.Name("order:", r.PathValue("id")))
 	})
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders/{id}/pay", alone(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("POST /orders/{id}/pay", lockOrder(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(w, "paid order", r.PathValue("id"))
 	})))
 	_ = http.ListenAndServe("localhost:8080", mux)

@@ -28,14 +28,14 @@ import (
 type Option func(c *config)
 
 type config struct {
-	held  int
-	wait  time.Duration // for a lock that is held; negative: no limit of ours
-	log   *slog.Logger  // nil: slog.Default()
-	write func(w http.ResponseWriter, r *http.Request, status int, err error)
+	heldStatus   int
+	wait         time.Duration // for a lock that is held; negative: no limit of ours
+	logger       *slog.Logger  // nil: slog.Default()
+	writeRefusal func(w http.ResponseWriter, r *http.Request, status int, err error)
 }
 
 // WithStatus sets the status for a request whose lock somebody else holds, such as 423 Locked. Default: 409 Conflict.
-func WithStatus(code int) Option { return func(c *config) { c.held = code } }
+func WithStatus(code int) Option { return func(c *config) { c.heldStatus = code } }
 
 // WithWait sets how long a request waits if somebody else holds the lock. 0 means that it does not wait. Default: 100
 // ms. When a client gets its answer, the lock is still taken for a moment. Without the wait, its next request could be
@@ -47,13 +47,13 @@ func WithWait(d time.Duration) Option { return func(c *config) { c.wait = max(0,
 func WithWaiting() Option { return func(c *config) { c.wait = -1 } }
 
 // WithLogger sets the logger that is told why a request got 500 or 503. Default, also for nil: slog.Default().
-func WithLogger(l *slog.Logger) Option { return func(c *config) { c.log = l } }
+func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l } }
 
 // WithRefusal sets who answers the requests that are not served, for example to send JSON. write gets the status and
 // the reason. Do not send the reason to the client. Retry-After is already set if trying again can help. Default, also
 // for nil: a line of text.
 func WithRefusal(write func(w http.ResponseWriter, r *http.Request, status int, err error)) Option {
-	return func(c *config) { c.write = write }
+	return func(c *config) { c.writeRefusal = write }
 }
 
 // Name joins the parts of a lock's name, as in Name("order:", r.PathValue("id")). If a part is empty, the name is empty
@@ -89,7 +89,7 @@ func Name(parts ...string) string {
 // 409 and 503 come with Retry-After. 500 and 503 are logged: see WithLogger. WithRefusal changes the text of the
 // answer.
 func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(http.Handler) http.Handler {
-	c := config{held: http.StatusConflict, wait: 100 * time.Millisecond}
+	c := config{heldStatus: http.StatusConflict, wait: 100 * time.Millisecond}
 	for _, o := range opts {
 		o(&c)
 	}
@@ -101,7 +101,7 @@ func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(
 				return
 			}
 			served := false
-			err := c.do(r.Context(), l, func(ctx context.Context) error {
+			err := c.runLocked(r.Context(), l, func(ctx context.Context) error {
 				served = true
 				next.ServeHTTP(w, r.WithContext(ctx))
 				return nil
@@ -113,83 +113,83 @@ func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(
 	}
 }
 
-// do is redlock.Do, but waits only as long as the options say.
-func (c *config) do(ctx context.Context, l redlock.Locker, fn func(ctx context.Context) error) error {
+// runLocked is redlock.Do, but waits only as long as the options say.
+func (c *config) runLocked(ctx context.Context, l redlock.Locker, fn func(ctx context.Context) error) error {
 	switch {
 	case reflect.ValueOf(l).Kind() == reflect.Pointer && reflect.ValueOf(l).IsNil():
 		return fmt.Errorf("httplock: %w: the lock is a nil %T; for a request that needs no lock, return nil itself", redlock.ErrInvalid, l)
 	case c.wait >= 0:
-		l = patient{l, c.wait}
+		l = boundedLocker{l, c.wait}
 	}
 	return redlock.Do(ctx, l, fn)
 }
 
-// patient is a Locker that waits no longer than limit for somebody else's lock.
-type patient struct {
+// boundedLocker is a Locker that waits no longer than limit for somebody else's lock.
+type boundedLocker struct {
 	redlock.Locker
-	limit time.Duration
+	maxWait time.Duration
 }
 
-func (p patient) Acquire(ctx context.Context) (*redlock.Lease, error) {
-	if p.limit > 0 {
-		waiting, cancel := context.WithTimeoutCause(ctx, p.limit, softwait.ErrExpired)
+func (p boundedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
+	if p.maxWait > 0 {
+		waitCtx, cancel := context.WithTimeoutCause(ctx, p.maxWait, softwait.ErrExpired)
 		defer cancel()
-		lease, err := p.Locker.Acquire(waiting)
-		if !errors.Is(err, context.DeadlineExceeded) || isTaken(err) {
+		lease, err := p.Locker.Acquire(waitCtx)
+		if !errors.Is(err, context.DeadlineExceeded) || isContention(err) {
 			return lease, err
 		}
 	}
 	return p.TryAcquire(ctx) // has no such limit, as masters can be far away
 }
 
-// answer is what a request gets if it is not served.
-type answer struct {
-	status int
-	text   string
-	retry  bool // trying again may help
-	log    bool
+// refusal is what a request gets if it is not served.
+type refusal struct {
+	status    int
+	text      string
+	retryable bool // trying again may help
+	log       bool
 }
 
-func (c *config) answer(err error) answer {
+func (c *config) refusalFor(err error) refusal {
 	switch {
-	case errors.Is(err, redlock.ErrInvalidName) && !isNameless(err): // the client has chosen it
-		return answer{http.StatusBadRequest, "The request has a value that is too long or not allowed.", false, false}
+	case errors.Is(err, redlock.ErrInvalidName) && !isEmptyName(err): // the client has chosen it
+		return refusal{http.StatusBadRequest, "The request has a value that is too long or not allowed.", false, false}
 	case errors.Is(err, redlock.ErrInvalid), errors.Is(err, redlock.ErrWouldDeadlock):
-		return answer{http.StatusInternalServerError, "The request could not be processed.", false, true}
-	case isTaken(err) && !errors.Is(err, redlock.ErrClosed):
-		return answer{c.held, "Another request is being processed. Please try again in a moment.", true, false}
+		return refusal{http.StatusInternalServerError, "The request could not be processed.", false, true}
+	case isContention(err) && !errors.Is(err, redlock.ErrClosed):
+		return refusal{c.heldStatus, "Another request is being processed. Please try again in a moment.", true, false}
 	default:
-		return answer{http.StatusServiceUnavailable, "The service is not available at the moment. Please try again later.", true, true}
+		return refusal{http.StatusServiceUnavailable, "The service is not available at the moment. Please try again later.", true, true}
 	}
 }
 
-// isTaken reports whether err is evidence that another request has the lock.
-func isTaken(err error) bool {
+// isContention reports whether err is evidence that another request has the lock.
+func isContention(err error) bool {
 	return errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided)
 }
 
-// isNameless reports whether the lock's name is empty.
-func isNameless(err error) bool {
+// isEmptyName reports whether the lock's name is empty.
+func isEmptyName(err error) bool {
 	e, ok := errors.AsType[*redlock.Error](err)
 	return ok && e.Name == "" && errors.Is(err, redlock.ErrInvalidName)
 }
 
 // refuse answers a request that was not served.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	if isNameless(err) {
+	if isEmptyName(err) {
 		err = fmt.Errorf("%w: a part of it is missing in the request; r.PathValue only works behind a router that sets it, see httplock.Name", err)
 	}
-	a := c.answer(err)
-	if a.log && r.Context().Err() == nil { // otherwise the client has gone
-		cmp.Or(c.log, slog.Default()).WarnContext(r.Context(), "httplock: a request was not served",
-			slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.Int("status", a.status), slog.Any("error", err))
+	resp := c.refusalFor(err)
+	if resp.log && r.Context().Err() == nil { // otherwise the client has gone
+		cmp.Or(c.logger, slog.Default()).WarnContext(r.Context(), "httplock: a request was not served",
+			slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.Int("status", resp.status), slog.Any("error", err))
 	}
-	if a.retry {
+	if resp.retryable {
 		w.Header().Set("Retry-After", "1")
 	}
-	if c.write != nil {
-		c.write(w, r, a.status, err)
+	if c.writeRefusal != nil {
+		c.writeRefusal(w, r, resp.status, err)
 		return
 	}
-	http.Error(w, a.text, a.status)
+	http.Error(w, resp.text, resp.status)
 }

@@ -35,7 +35,7 @@ func serve(ctx context.Context, f *fakelock.Fake, id string, handler http.Handle
 
 func created(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }
 
-func TestARequestIsServedUnderItsLock(t *testing.T) {
+func TestMiddleware_ServesUnderLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		w := serve(t.Context(), f, "7", func(w http.ResponseWriter, r *http.Request) {
@@ -68,14 +68,14 @@ func TestARequestIsServedUnderItsLock(t *testing.T) {
 	})
 }
 
-func TestARequestWithoutALockIsServed(t *testing.T) {
+func TestMiddleware_NilLockerSkipsLocking(t *testing.T) {
 	f := fakelock.New(t)
 	if w := serve(t.Context(), f, "free", created); w.Code != http.StatusCreated || len(f.Calls()) > 0 {
 		t.Errorf("status %d, calls %v", w.Code, f.Calls())
 	}
 }
 
-func TestRequestsWaitIfThatIsAskedFor(t *testing.T) {
+func TestWithWaiting_WaitsForLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		f.Hold("order:7")
@@ -91,7 +91,7 @@ func TestRequestsWaitIfThatIsAskedFor(t *testing.T) {
 }
 
 // An answer may reach the client before the lock is released, and its next request comes at once.
-func TestTheNextRequestOfAClientWaitsForTheLastOne(t *testing.T) {
+func TestWithWait_BoundsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		for _, test := range []struct {
@@ -108,9 +108,9 @@ func TestTheNextRequestOfAClientWaitsForTheLastOne(t *testing.T) {
 			f.Hold("order:7")
 			time.AfterFunc(test.freed, func() { f.Free("order:7") })
 			f.ClearCalls()
-			came := time.Now()
+			start := time.Now()
 			w := serve(t.Context(), f, "7", created, test.opts...)
-			if took := time.Since(came).Round(10 * time.Millisecond); w.Code != test.status || took != test.took {
+			if took := time.Since(start).Round(10 * time.Millisecond); w.Code != test.status || took != test.took {
 				t.Errorf("freed after %v: status %d after %v, want %d after %v", test.freed, w.Code, took, test.status, test.took)
 			}
 			if calls := f.Calls(); w.Code == http.StatusConflict && len(calls) != 1 {
@@ -122,7 +122,7 @@ func TestTheNextRequestOfAClientWaitsForTheLastOne(t *testing.T) {
 }
 
 // The wait is for locks that are held: masters that are far away have the time that they need.
-func TestARequestIsServedOverLongLinks(t *testing.T) {
+func TestMiddleware_ToleratesHighLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		for i := range 3 {
@@ -138,7 +138,7 @@ func TestARequestIsServedOverLongLinks(t *testing.T) {
 	})
 }
 
-func TestARequestThatWaitsWhenTheClientClosesIsToldToComeAgain(t *testing.T) {
+func TestMiddleware_ClientClosedWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		f.Hold("order:7")
@@ -149,11 +149,11 @@ func TestARequestThatWaitsWhenTheClientClosesIsToldToComeAgain(t *testing.T) {
 	})
 }
 
-func TestWithoutAQuorumNothingIsServed(t *testing.T) {
+func TestMiddleware_NoQuorum(t *testing.T) {
 	f := fakelock.New(t)
 	var log strings.Builder
 	logged := httplock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
-	told := func(want string) {
+	wantLogged := func(want string) {
 		t.Helper()
 		if got := log.String(); strings.Count(got, "\n") != strings.Count(want, "\n")+1 || !strings.Contains(got, want) {
 			t.Errorf("logged %q, want %q", got, want)
@@ -166,9 +166,9 @@ func TestWithoutAQuorumNothingIsServed(t *testing.T) {
 	if w := serve(t.Context(), f, "7", never, logged); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
 		t.Errorf("status %d %v", w.Code, w.Header())
 	}
-	told(`level=WARN msg="httplock: a request was not served" method=POST path=/orders/7 status=503 error="redlock: acquire`)
+	wantLogged(`level=WARN msg="httplock: a request was not served" method=POST path=/orders/7 status=503 error="redlock: acquire`)
 	serve(t.Context(), f, "7", never, logged, httplock.WithStatus(http.StatusServiceUnavailable)) // that is for locks that are held
-	told("status=503")
+	wantLogged("status=503")
 	gone, leave := context.WithCancel(t.Context())
 	leave()
 	serve(gone, f, "7", never, logged)
@@ -182,7 +182,7 @@ func TestWithoutAQuorumNothingIsServed(t *testing.T) {
 }
 
 // Whoever makes a mistake gets to know it: the sender by the answer, the programmer by the log.
-func TestALockThatCannotBeIsNotTakenForAnother(t *testing.T) {
+func TestMiddleware_InvalidLock(t *testing.T) {
 	f := fakelock.New(t)
 	var none *redlock.Client
 	var mutex *redlock.Mutex
@@ -220,24 +220,24 @@ func TestALockThatCannotBeIsNotTakenForAnother(t *testing.T) {
 	}
 }
 
-func TestCustomersCanReadTheRefusals(t *testing.T) {
+func TestMiddleware_RefusalsHideInternals(t *testing.T) {
 	f := fakelock.New(t)
 	f.Hold("order:7")
-	answers := []*httptest.ResponseRecorder{
+	responses := []*httptest.ResponseRecorder{
 		serve(t.Context(), f, "7", created, httplock.WithWait(0)),
 		serve(t.Context(), f, strings.Repeat("7", 600), created),
 	}
 	_ = f.Client().Close()
-	answers = append(answers, serve(t.Context(), f, "7", created))
+	responses = append(responses, serve(t.Context(), f, "7", created))
 	for i, status := range []int{http.StatusConflict, http.StatusBadRequest, http.StatusServiceUnavailable} {
-		text := answers[i].Body.String()
-		if answers[i].Code != status || !strings.HasSuffix(text, ".\n") || regexp.MustCompile("(?i)lock|order:|master|acquire").MatchString(text) {
-			t.Errorf("%d %q, want %d and a sentence without technical terms", answers[i].Code, text, status)
+		text := responses[i].Body.String()
+		if responses[i].Code != status || !strings.HasSuffix(text, ".\n") || regexp.MustCompile("(?i)lock|order:|master|acquire").MatchString(text) {
+			t.Errorf("%d %q, want %d and a sentence without technical terms", responses[i].Code, text, status)
 		}
 	}
 }
 
-func TestRefusalsInTheWordsOfTheProgram(t *testing.T) {
+func TestWithRefusal_WritesResponse(t *testing.T) {
 	f := fakelock.New(t)
 	f.Hold("order:7")
 	w := serve(t.Context(), f, "7", created, httplock.WithWait(0), httplock.WithStatus(http.StatusLocked),
@@ -253,7 +253,7 @@ func TestRefusalsInTheWordsOfTheProgram(t *testing.T) {
 	}
 }
 
-func TestTheHandlersContextEndsWithTheLease(t *testing.T) {
+func TestMiddleware_CancelsOnLeaseLoss(t *testing.T) {
 	f := fakelock.New(t)
 	w := serve(t.Context(), f, "7", func(w http.ResponseWriter, r *http.Request) {
 		f.Lose("order:7")
@@ -268,7 +268,7 @@ func TestTheHandlersContextEndsWithTheLease(t *testing.T) {
 	}
 }
 
-func TestAHandlerThatPanicsLeavesNoLock(t *testing.T) {
+func TestMiddleware_ReleasesOnPanic(t *testing.T) {
 	f := fakelock.New(t)
 	func() {
 		defer func() {

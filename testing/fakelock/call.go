@@ -48,11 +48,11 @@ func (c Call) String() string {
 	case c.Err != nil:
 		outcome = c.Err.Error()
 	}
-	of := ""
+	permits := ""
 	if c.Options.Permits > 0 {
-		of = fmt.Sprintf(" of %d", c.Options.Permits)
+		permits = fmt.Sprintf(" of %d", c.Options.Permits)
 	}
-	return fmt.Sprintf("%s %s %q%s: %s", c.Method, c.Primitive, c.Name, of, outcome)
+	return fmt.Sprintf("%s %s %q%s: %s", c.Method, c.Primitive, c.Name, permits, outcome)
 }
 
 // Calls returns all calls that the code under test has made, in their order. Automatic extension does not count.
@@ -75,9 +75,9 @@ func (f *Fake) ClearCalls() {
 
 // witness is called by the client for every call.
 func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlock.Lease, err error)) {
-	at := caller()
-	if f.elsewhere() { // goroutines and timers of a bubble do not work outside
-		f.tb.Fatalf("fakelock: %s uses the client in a synctest bubble, but New was called outside: call New inside, with the bubble's t", at)
+	callSite := findCallSite()
+	if f.crossesBubble() { // goroutines and timers of a bubble do not work outside
+		f.tb.Fatalf("fakelock: %s uses the client in a synctest bubble, but New was called outside: call New inside, with the bubble's t", callSite)
 	}
 	c := &Call{
 		Method: w.Method, Primitive: w.Primitive.String(), Name: w.Name, Options: Options(w.Options), Time: time.Now(), Pending: true,
@@ -90,7 +90,7 @@ func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlo
 	for i, name := range w.Names {
 		f.locks[w.Keys[i].Lock] = lock{name, w.Keys[i]}
 	}
-	if ctx.Value(own{}) == nil {
+	if ctx.Value(internalCallKey{}) == nil {
 		f.calls = append(f.calls, c)
 	}
 	return func(l *redlock.Lease, err error) {
@@ -98,23 +98,23 @@ func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlo
 		defer f.mu.Unlock()
 		c.Pending, c.Took, c.Err = false, time.Since(c.Time), err
 		if l != nil {
-			f.leases = append(slices.DeleteFunc(f.leases, over), taken{l, at})
+			f.leases = append(slices.DeleteFunc(f.leases, hasEnded), trackedLease{l, callSite})
 		}
 	}
 }
 
-// caller returns the line of the code under test that has called package redlock.
-func caller() string {
+// findCallSite returns the line of the code under test that has called package redlock.
+func findCallSite() string {
 	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
 	for {
 		f, more := frames.Next()
-		inside := strings.HasPrefix(f.Function, library+"/redlock.") || strings.HasPrefix(f.Function, library+"/testing/fakelock.")
+		inside := strings.HasPrefix(f.Function, modulePath+"/redlock.") || strings.HasPrefix(f.Function, modulePath+"/testing/fakelock.")
 		if !inside || !more {
 			return fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
 		}
 	}
 }
 
-// library is the path of this module.
-const library = "github.com/redquorum/locks"
+// modulePath is the path of this module.
+const modulePath = "github.com/redquorum/locks"

@@ -14,7 +14,7 @@ import (
 )
 
 // told returns the calls, each in one line without its error's details.
-func told(fake *fakelock.Fake) (lines []string) {
+func callSummaries(fake *fakelock.Fake) (lines []string) {
 	for _, c := range fake.Calls() {
 		for _, class := range []error{redlock.ErrNotAcquired, redlock.ErrReleased, redlock.ErrLeaseLost, redlock.ErrInvalid} {
 			if errors.Is(c.Err, class) {
@@ -28,28 +28,28 @@ func told(fake *fakelock.Fake) (lines []string) {
 
 func wantCalls(t *testing.T, fake *fakelock.Fake, want ...string) {
 	t.Helper()
-	if got := told(fake); !slices.Equal(got, want) {
+	if got := callSummaries(fake); !slices.Equal(got, want) {
 		t.Errorf("calls\n%q, want\n%q", got, want)
 	}
 }
 
 // What the code asked for is one call each, however many messages that took.
-func TestEveryCallIsListedOnce(t *testing.T) {
+func TestCalls_RecordsEachOnce(t *testing.T) {
 	fake := fakelock.New(t)
 	c, ctx := fake.Client(), t.Context()
 	fake.Hold("taken")
-	wantTaken(t, c.Mutex("taken"))
-	l := try(t, c.Group([]string{"b", "a"}))
+	wantHeld(t, c.Mutex("taken"))
+	l := tryAcquire(t, c.Group([]string{"b", "a"}))
 	_ = l.Extend(ctx, time.Minute)
 	_ = l.Verify(ctx)
 	release(t, l)
 	_ = l.Release(ctx)
-	release(t, try(t, c.Semaphore("s", 2)))
+	release(t, tryAcquire(t, c.Semaphore("s", 2)))
 	rw := c.RWMutex("rw")
-	l = try(t, rw.Writer())
+	l = tryAcquire(t, rw.Writer())
 	_ = rw.Downgrade(ctx, l)
 	release(t, l)
-	release(t, try(t, rw.Reader()))
+	release(t, tryAcquire(t, rw.Reader()))
 	_, _ = c.Mutex("").Acquire(ctx)
 	_, _ = c.Group(nil).TryAcquire(ctx)
 	wantCalls(t, fake,
@@ -64,7 +64,7 @@ func TestEveryCallIsListedOnce(t *testing.T) {
 }
 
 // What the client and the fake do by themselves is not listed.
-func TestDoIsAnAcquireAndARelease(t *testing.T) {
+func TestCalls_OmitsInternalCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		_ = redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error {
@@ -76,14 +76,14 @@ func TestDoIsAnAcquireAndARelease(t *testing.T) {
 	})
 }
 
-func TestACallTellsWhenItWasMadeAndHowLongItTook(t *testing.T) {
+func TestCalls_RecordsTiming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
 		start := time.Now()
 		go func() { _, _ = fake.Client().Mutex("x", redlock.WithWait(5*time.Second)).Acquire(t.Context()) }()
 		time.Sleep(time.Second)
-		release(t, try(t, fake.Client().Mutex("y")))
+		release(t, tryAcquire(t, fake.Client().Mutex("y")))
 		wantCalls(t, fake, `Acquire mutex "x": pending`, `TryAcquire mutex "y": ok`, `Release mutex "y": ok`)
 		time.Sleep(time.Minute)
 		calls := fake.Calls()
@@ -97,7 +97,7 @@ func TestACallTellsWhenItWasMadeAndHowLongItTook(t *testing.T) {
 }
 
 // A call that ends after ClearCalls does not come back.
-func TestAPendingCallCanBeCleared(t *testing.T) {
+func TestClearCalls_DropsPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
@@ -109,7 +109,7 @@ func TestAPendingCallCanBeCleared(t *testing.T) {
 	})
 }
 
-func TestOptionsAreThoseInForce(t *testing.T) {
+func TestCalls_RecordsEffectiveOptions(t *testing.T) {
 	fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Minute), redlock.WithFenceIdleTTL(time.Hour)))
 	c := fake.Client()
 	defaults := fakelock.Options{TTL: time.Minute, ExtendInterval: 20 * time.Second, FenceIdleTTL: time.Hour}
@@ -117,13 +117,13 @@ func TestOptionsAreThoseInForce(t *testing.T) {
 		TTL: 30 * time.Second, Wait: time.Second, Attempts: 7, AutoExtend: true, ExtendInterval: 5 * time.Second,
 		MaxHold: time.Hour, MinHold: 10 * time.Millisecond, Fair: true,
 	}
-	l := try(t, c.Mutex("x"))
+	l := tryAcquire(t, c.Mutex("x"))
 	_ = l.Extend(t.Context(), time.Hour)
 	release(t, l)
-	release(t, try(t, c.Mutex("x", redlock.WithTTL(changed.TTL), redlock.WithWait(changed.Wait), redlock.WithRetry(redlock.RetryPolicy{Attempts: changed.Attempts}),
+	release(t, tryAcquire(t, c.Mutex("x", redlock.WithTTL(changed.TTL), redlock.WithWait(changed.Wait), redlock.WithRetry(redlock.RetryPolicy{Attempts: changed.Attempts}),
 		redlock.WithAutoExtend(true), redlock.WithExtendInterval(changed.ExtendInterval), redlock.WithMaxHold(changed.MaxHold), redlock.WithMinHold(changed.MinHold),
 		redlock.WithFair(true), redlock.WithFenceIdleTTL(0))))
-	release(t, try(t, c.Semaphore("s", 4)))
+	release(t, tryAcquire(t, c.Semaphore("s", 4)))
 	extended, semaphore := defaults, defaults
 	extended.TTL = time.Hour
 	semaphore.Fair, semaphore.Permits = true, 4
@@ -134,7 +134,7 @@ func TestOptionsAreThoseInForce(t *testing.T) {
 	}
 }
 
-func TestCallsOfConcurrentCodeAreAllThere(t *testing.T) {
+func TestCalls_Concurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		for i := range 50 {

@@ -15,35 +15,35 @@ import (
 )
 
 const (
-	// patience is how long a message to a master may take. It is longer than any client waits: the client has its own limit.
-	patience = time.Minute
-	// parting is how long leases may outlive a test. Code that stops with the test's context needs a moment to release them.
-	parting = time.Second
+	// connTimeout is how long a message to a master may take. It is longer than any client waits: the client has its own limit.
+	connTimeout = time.Minute
+	// leakGracePeriod is how long leases may outlive a test. Code that stops with the test's context needs a moment to release them.
+	leakGracePeriod = time.Second
 )
 
 // Fake has a lock client, masters in memory, and the methods by which your test controls them.
 type Fake struct {
-	tb         testing.TB
-	born       time.Time
-	checksLeak bool
-	client     *redlock.Client
-	nodes      []*Node
+	tb        testing.TB
+	created   time.Time
+	leakCheck bool
+	client    *redlock.Client
+	nodes     []*Node
 
-	mu     sync.Mutex
-	calls  []*Call
-	leases []taken         // in the order in which they were acquired; some may be over
-	losing map[string]bool // holders whose leases Lose is ending
-	locks  map[string]lock // all that the code has asked for, by key
-	theirs map[string]bool // names that were passed to Hold; false after Free
+	mu      sync.Mutex
+	calls   []*Call
+	leases  []trackedLease  // in the order in which they were acquired; some may be over
+	losing  map[string]bool // holders whose leases Lose is ending
+	locks   map[string]lock // all that the code has asked for, by key
+	blocked map[string]bool // names that were passed to Hold; false after Free
 
 	prefix   *string                           // what precedes a name in its key; nil until New has probed it
 	blockers map[string]map[node.Primitive]int // how many holders Hold has placed, by name and kind of lock
 }
 
-// taken is a lease, and the line of code that acquired it.
-type taken struct {
+// trackedLease is a lease, and the line of code that acquired it.
+type trackedLease struct {
 	*redlock.Lease
-	at string
+	callSite string
 }
 
 // lock is a name that the code under test has asked for.
@@ -59,7 +59,7 @@ type lock struct {
 func New(tb testing.TB, opts ...Option) *Fake {
 	tb.Helper()
 	// The restart guard is off, as a master that is stopped here forgets nothing.
-	c := config{nodes: 3, checksLeak: true, client: []redlock.ClientOption{
+	c := config{nodes: 3, leakCheck: true, client: []redlock.ClientOption{
 		redlock.WithRestartGuard(false), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 	}}
 	for _, o := range opts {
@@ -69,15 +69,15 @@ func New(tb testing.TB, opts ...Option) *Fake {
 		tb.Fatalf("fakelock: WithNodes(%d): a client needs at least one master", c.nodes)
 	}
 	f := &Fake{
-		tb: tb, born: time.Now(), checksLeak: c.checksLeak,
-		losing: map[string]bool{}, locks: map[string]lock{}, theirs: map[string]bool{},
+		tb: tb, created: time.Now(), leakCheck: c.leakCheck,
+		losing: map[string]bool{}, locks: map[string]lock{}, blocked: map[string]bool{},
 		blockers: map[string]map[node.Primitive]int{},
 	}
 	lines := make([]node.Node, c.nodes)
 	for i := range lines {
 		n := newNode(tb, i)
 		f.nodes = append(f.nodes, n)
-		lines[i] = &line{n.master.Connect(patience), f}
+		lines[i] = &conn{n.master.Connect(connTimeout), f}
 	}
 	client, err := redlock.NewOver(lines, drift.Plain{}, append(c.client, redlock.WithWitness(f.witness))...)
 	if err != nil {
@@ -85,7 +85,7 @@ func New(tb testing.TB, opts ...Option) *Fake {
 	}
 	f.client = client
 	_, _ = client.Mutex(probeName).Inspect(context.Background()) // see recordInspected
-	tb.Cleanup(f.end)
+	tb.Cleanup(f.cleanup)
 	return f
 }
 
@@ -101,35 +101,35 @@ func (f *Fake) Node(i int) *Node {
 	return f.nodes[i]
 }
 
-// held returns the leases that are held.
-func (f *Fake) held() []taken {
+// activeLeases returns the leases that are activeLeases.
+func (f *Fake) activeLeases() []trackedLease {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(f.leases), over)
+	return slices.DeleteFunc(slices.Clone(f.leases), hasEnded)
 }
 
-func over(l taken) bool { return l.Context().Err() != nil }
+func hasEnded(l trackedLease) bool { return l.Context().Err() != nil }
 
-// end is called at the end of the test. In a bubble it runs inside, and leaves no goroutine behind.
-func (f *Fake) end() {
+// cleanup is called at the cleanup of the test. In a bubble it runs inside, and leaves no goroutine behind.
+func (f *Fake) cleanup() {
 	f.tb.Helper()
-	if f.elsewhere() { // closing the client here would crash the process
+	if f.crossesBubble() { // closing the client here would crash the process
 		f.tb.Error("fakelock: New was called in a synctest bubble, with the t of the test around it: pass the bubble's t")
 		return
 	}
-	f.checkNames()
-	if f.checksLeak && !f.tb.Failed() { // a test that has stopped in the middle cannot release its locks
+	f.logUnusedHolds()
+	if f.leakCheck && !f.tb.Failed() { // a test that has stopped in the middle cannot release its locks
 		f.checkLeaks()
 	}
 	for _, n := range f.nodes {
-		n.heal() // so that the client can release its locks at once
+		n.restore() // so that the client can release its locks at once
 	}
 	_ = f.client.Close()
 }
 
-// checkNames logs names that were passed to Hold, but that the code has never asked for. They may be misspelled, or be
+// logUnusedHolds logs names that were passed to Hold, but that the code has never asked for. They may be misspelled, or be
 // the joined names of a group.
-func (f *Fake) checkNames() {
+func (f *Fake) logUnusedHolds() {
 	f.tb.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -138,7 +138,7 @@ func (f *Fake) checkNames() {
 		asked = append(asked, l.name)
 	}
 	slices.Sort(asked)
-	for name := range f.theirs {
+	for name := range f.blocked {
 		if !slices.Contains(asked, name) {
 			f.tb.Logf("fakelock: Hold(%q): nobody has asked for that name; the code has asked for %q", name, asked)
 		}
@@ -148,19 +148,19 @@ func (f *Fake) checkNames() {
 // checkLeaks fails the test for every lease that is still held.
 func (f *Fake) checkLeaks() {
 	f.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), parting)
+	ctx, cancel := context.WithTimeout(context.Background(), leakGracePeriod)
 	defer cancel()
-	for _, l := range f.held() {
+	for _, l := range f.activeLeases() {
 		select {
 		case <-l.Context().Done():
 		case <-ctx.Done():
 		}
 		if cause := context.Cause(l.Context()); cause == nil || errors.Is(cause, redlock.ErrLeaseLost) {
-			f.tb.Errorf("fakelock: %q was locked at %s and is still held at the end of the test: release it, or allow this with WithLeakCheck(false)", l.Name(), l.at)
+			f.tb.Errorf("fakelock: %q was locked at %s and is still held at the end of the test: release it, or allow this with WithLeakCheck(false)", l.Name(), l.callSite)
 		}
 	}
 }
 
-// elsewhere reports whether the caller is in another synctest bubble than New was, or only one of them is in a bubble.
+// crossesBubble reports whether the caller is in another synctest bubble than New was, or only one of them is in a bubble.
 // The clocks of bubbles start in the year 2000.
-func (f *Fake) elsewhere() bool { return time.Since(f.born).Abs() > 20*365*24*time.Hour }
+func (f *Fake) crossesBubble() bool { return time.Since(f.created).Abs() > 20*365*24*time.Hour }

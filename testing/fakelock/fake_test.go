@@ -14,15 +14,15 @@ import (
 )
 
 // The same schedule has the same results as on real masters, to the instant: in a bubble, time is exact.
-func TestALeaseEndsWithItsTTLAndTheNextGetsIn(t *testing.T) {
+func TestFake_ExpiresLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := fakelock.New(t).Client().Mutex("x", redlock.WithTTL(50*time.Millisecond))
-		l := try(t, x)
+		l := tryAcquire(t, x)
 		time.Sleep(47 * time.Millisecond) // less than the TTL by the drift that is allowed for
 		if err := context.Cause(l.Context()); err != nil {
 			t.Errorf("over early: %v", err)
 		}
-		wantTaken(t, x)
+		wantHeld(t, x)
 		time.Sleep(time.Millisecond)
 		wantLost(t, l)
 		time.Sleep(52 * time.Millisecond)
@@ -31,9 +31,9 @@ func TestALeaseEndsWithItsTTLAndTheNextGetsIn(t *testing.T) {
 }
 
 // Work that takes longer than the lease keeps it, and takes no time where time costs nothing.
-func TestALeaseExtendsItselfForAsLongAsTheWorkLasts(t *testing.T) {
-	bubble(t, func(t *testing.T, fake *fakelock.Fake) {
-		d := took(func() {
+func TestFake_RenewsLease(t *testing.T) {
+	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
+		d := elapsed(func() {
 			err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(ctx context.Context) error {
 				time.Sleep(10 * time.Minute)
 				return ctx.Err()
@@ -49,7 +49,7 @@ func TestALeaseExtendsItselfForAsLongAsTheWorkLasts(t *testing.T) {
 }
 
 // The controls may be used from anywhere, while the code is at work.
-func TestControlsAreSafeWhileTheCodeWorks(t *testing.T) {
+func TestFake_ConcurrentUse(t *testing.T) {
 	fake := fakelock.New(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -86,7 +86,7 @@ func TestControlsAreSafeWhileTheCodeWorks(t *testing.T) {
 }
 
 // Fakes do not meet, whatever names their tests lock.
-func TestFakesOfParallelTestsDoNotMeet(t *testing.T) {
+func TestFake_IsolatesParallelTests(t *testing.T) {
 	for i := range 8 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
@@ -94,22 +94,24 @@ func TestFakesOfParallelTestsDoNotMeet(t *testing.T) {
 			for range 100 {
 				wantFree(t, fake.Client().Mutex("x"))
 				fake.Hold("x")
-				wantTaken(t, fake.Client().Mutex("x"))
+				wantHeld(t, fake.Client().Mutex("x"))
 				fake.Free("x")
 			}
 		})
 	}
 }
 
-func TestALeaseThatIsHeldWhenTheTestEndsFailsIt(t *testing.T) {
+func TestLeakCheck_ReportsHeldLeases(t *testing.T) {
 	for name, tt := range map[string]struct {
 		test  func(r *recorder, c *redlock.Client)
 		leaks string
 	}{
-		"forgotten":       {func(r *recorder, c *redlock.Client) { try(r, c.Mutex("x")) }, `"x"`},
-		"of a short life": {func(r *recorder, c *redlock.Client) { try(r, c.Mutex("x", redlock.WithTTL(50*time.Millisecond))) }, `"x"`},
+		"forgotten": {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")) }, `"x"`},
+		"of a short life": {func(r *recorder, c *redlock.Client) {
+			tryAcquire(r, c.Mutex("x", redlock.WithTTL(50*time.Millisecond)))
+		}, `"x"`},
 		"one of several": {func(r *recorder, c *redlock.Client) {
-			a, _, b := try(r, c.Mutex("a")), try(r, c.Group([]string{"x", "y"})), try(r, c.Mutex("b"))
+			a, _, b := tryAcquire(r, c.Mutex("a")), tryAcquire(r, c.Group([]string{"x", "y"})), tryAcquire(r, c.Mutex("b"))
 			release(r, a)
 			release(r, b)
 		}, `"x,y"`},
@@ -119,14 +121,14 @@ func TestALeaseThatIsHeldWhenTheTestEndsFailsIt(t *testing.T) {
 			}()
 			synctest.Wait()
 		}, `"x"`},
-		"released":            {func(r *recorder, c *redlock.Client) { release(r, try(r, c.Mutex("x"))) }, ""},
-		"released by a defer": {func(r *recorder, c *redlock.Client) { l := try(r, c.Mutex("x")); defer release(r, l) }, ""},
+		"released":            {func(r *recorder, c *redlock.Client) { release(r, tryAcquire(r, c.Mutex("x"))) }, ""},
+		"released by a defer": {func(r *recorder, c *redlock.Client) { l := tryAcquire(r, c.Mutex("x")); defer release(r, l) }, ""},
 		"released by a cleanup": {func(r *recorder, c *redlock.Client) {
-			l := try(r, c.Mutex("x"))
+			l := tryAcquire(r, c.Mutex("x"))
 			r.Cleanup(func() { release(r, l) })
 		}, ""},
-		"over":                        {func(r *recorder, c *redlock.Client) { try(r, c.Mutex("x")); time.Sleep(time.Minute) }, ""},
-		"of a client that was closed": {func(r *recorder, c *redlock.Client) { try(r, c.Mutex("x")); _ = c.Close() }, ""},
+		"over":                        {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); time.Sleep(time.Minute) }, ""},
+		"of a client that was closed": {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); _ = c.Close() }, ""},
 		"of a worker that takes a moment to end": {func(r *recorder, c *redlock.Client) {
 			ctx, cancel := context.WithCancel(context.Background())
 			r.Cleanup(cancel)
@@ -156,21 +158,21 @@ func TestALeaseThatIsHeldWhenTheTestEndsFailsIt(t *testing.T) {
 }
 
 // It has released nothing, and what it has to say comes first.
-func TestATestThatStoppedInTheMiddleIsNotToldOfItsLeases(t *testing.T) {
+func TestLeakCheck_SkipsFailedTest(t *testing.T) {
 	record(func(r *recorder) {
-		try(r, fakelock.New(r).Client().Mutex("x"))
+		tryAcquire(r, fakelock.New(r).Client().Mutex("x"))
 		r.Fatal("the price is wrong")
 	}).wantFailed(t, "the price is wrong")
 }
 
 // Whatever is under way when the test ends, the bubble ends too, and at once.
-func TestNothingOfAFakeOutlivesTheBubble(t *testing.T) {
+func TestFake_CleansUpImmediately(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, fake *fakelock.Fake){
 		"nothing was done":    func(*testing.T, *fakelock.Fake) {},
 		"the test has closed": func(_ *testing.T, fake *fakelock.Fake) { _ = fake.Client().Close() },
 		"a lease extends itself": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
-			try(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
+			tryAcquire(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
 		},
 		"somebody waits": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
@@ -189,7 +191,7 @@ func TestNothingOfAFakeOutlivesTheBubble(t *testing.T) {
 		},
 		"the masters have failed": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
-			try(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
+			tryAcquire(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
 			fake.Node(0).Delay(time.Hour)
 			fake.Node(1).Drop()
 			fake.Node(2).Stop()
@@ -197,10 +199,10 @@ func TestNothingOfAFakeOutlivesTheBubble(t *testing.T) {
 		},
 		"the masters fail, and the test closes": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
-			try(t, fake.Client().Mutex("x"))
+			tryAcquire(t, fake.Client().Mutex("x"))
 			fake.Node(0).Delay(time.Hour)
 			fake.Node(1).Drop()
-			if d := took(func() { _ = fake.Client().Close() }); d > 2*nodeTimeout {
+			if d := elapsed(func() { _ = fake.Client().Close() }); d > 2*nodeTimeout {
 				t.Errorf("Close took %v", d)
 			}
 		},
@@ -221,7 +223,7 @@ func TestNothingOfAFakeOutlivesTheBubble(t *testing.T) {
 }
 
 // The process would crash, or hang, without a word about the reason.
-func TestABubbleAndItsFakeBelongTogether(t *testing.T) {
+func TestFake_DetectsBubbleMismatch(t *testing.T) {
 	t.Run("made inside for a test outside", func(t *testing.T) {
 		record(func(outside *recorder) {
 			synctest.Test(t, func(*testing.T) { wantFree(t, fakelock.New(outside).Client().Mutex("x")) })
@@ -240,7 +242,7 @@ func TestABubbleAndItsFakeBelongTogether(t *testing.T) {
 	})
 }
 
-func TestWhatAFakeCannotBeMadeOfEndsTheTest(t *testing.T) {
+func TestNew_RejectsInvalidOptions(t *testing.T) {
 	for want, opt := range map[string]fakelock.Option{
 		"WithNodes(0): a client needs at least one master": fakelock.WithNodes(0),
 		"WithNodes(-3)": fakelock.WithNodes(-3),

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// tenure is how long somebody else's lock stays on a master after the code has last asked for it.
-	tenure = time.Minute
-	// mostPermits is the maximum number of permits that somebody else takes, one by one.
-	mostPermits = 20
+	// blockerTTL is how long somebody else's lock stays on a master after the code has last asked for it.
+	blockerTTL = time.Minute
+	// maxBlockers is the maximum number of permits that somebody else takes, one by one.
+	maxBlockers = 20
 	// probeName is the lock that New inspects to learn the key prefix.
 	probeName = "fakelock probe"
 )
@@ -29,7 +29,7 @@ const (
 func (f *Fake) Hold(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.theirs[name] = true
+	f.blocked[name] = true
 }
 
 // Free ends Hold. It also ends what is left of a minimum hold (redlock.WithMinHold). Those who wait for the lock get it
@@ -44,17 +44,17 @@ func (f *Fake) FreeAll() { f.free() }
 func (f *Fake) free(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for name := range f.theirs {
+	for name := range f.blocked {
 		if len(names) == 0 || slices.Contains(names, name) {
-			f.theirs[name] = false
+			f.blocked[name] = false
 		}
 	}
-	for _, l := range f.asked(names...) {
+	for _, l := range f.requestedLocks(names...) {
 		for _, n := range f.nodes {
-			rest := theirs(node.Verify, node.Mutex, l.keys, 0)
-			if v := n.master.Run(rest); strings.HasPrefix(v.Holder, node.ReleasedPrefix) {
-				rest.Kind, rest.Holder = node.Release, v.Holder
-				n.master.Run(rest)
+			minHold := blockerOp(node.Verify, node.Mutex, l.keys, 0)
+			if v := n.master.Run(minHold); strings.HasPrefix(v.Holder, node.ReleasedPrefix) {
+				minHold.Kind, minHold.Holder = node.Release, v.Holder
+				n.master.Run(minHold)
 			}
 			f.releaseBlockers(n.master, l)
 		}
@@ -66,10 +66,10 @@ func (f *Fake) free(names ...string) {
 func (f *Fake) releaseBlockers(m *memnode.Master, l lock) {
 	for p, count := range f.blockers[l.name] {
 		for i := range count {
-			m.Run(theirs(node.Release, p, l.keys, i))
+			m.Run(blockerOp(node.Release, p, l.keys, i))
 		}
 		if p == node.Writer {
-			m.Run(theirs(node.Leave, p, l.keys, 0))
+			m.Run(blockerOp(node.Leave, p, l.keys, 0))
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (f *Fake) releaseBlockers(m *memnode.Master, l lock) {
 func (f *Fake) blockedKeys() (keys []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for name, blocked := range f.theirs {
+	for name, blocked := range f.blocked {
 		if blocked && f.prefix != nil {
 			keys = append(keys, *f.prefix+name)
 		}
@@ -99,30 +99,30 @@ func (f *Fake) recordInspected(keys []node.Keys) {
 	}
 }
 
-// precede runs before each request op of the code. It lets somebody else take the names that were passed to Hold. Only
+// applyHolds runs before each request op of the code. It lets somebody else take the names that were passed to Hold. Only
 // now the kind of lock is known. It returns the request that goes on to the master.
-func (f *Fake) precede(m *memnode.Master, op *node.Op) *node.Op {
+func (f *Fake) applyHolds(m *memnode.Master, op *node.Op) *node.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if op.Kind == node.Inspect {
 		f.recordInspected(op.Keys)
 	}
 	for i := range op.Keys {
-		if !f.theirs[f.locks[op.Keys[i].Lock].name] {
+		if !f.blocked[f.locks[op.Keys[i].Lock].name] {
 			continue
 		}
-		if op.Permits > mostPermits {
+		if op.Permits > maxBlockers {
 			// Somebody else has only the first permits. So the client may ask only for these, and finds them taken.
-			fewer := *op
-			fewer.Permits, op = mostPermits, &fewer
+			capped := *op
+			capped.Permits, op = maxBlockers, &capped
 		}
-		f.take(m, op, op.Keys[i])
+		f.placeBlockers(m, op, op.Keys[i])
 	}
 	return op
 }
 
-// take lets somebody else acquire all that is free of what op asks for, and keep what they have. The caller holds mu.
-func (f *Fake) take(m *memnode.Master, op *node.Op, keys node.Keys) {
+// placeBlockers lets somebody else acquire all that is free of what op asks for, and keep what they have. The caller holds mu.
+func (f *Fake) placeBlockers(m *memnode.Master, op *node.Op, keys node.Keys) {
 	p := op.Primitive
 	if p == node.Reader {
 		p = node.Writer // a reader would let others read too
@@ -133,21 +133,21 @@ func (f *Fake) take(m *memnode.Master, op *node.Op, keys node.Keys) {
 	}
 	f.blockers[name][p] = max(f.blockers[name][p], count)
 	for i := range count {
-		their := theirs(node.Extend, p, keys, i)
-		their.Permits = op.Permits
-		if m.Run(their).Verdict != node.Granted {
-			their.Kind = node.Acquire
-			m.Run(their)
+		blocker := blockerOp(node.Extend, p, keys, i)
+		blocker.Permits = op.Permits
+		if m.Run(blocker).Verdict != node.Granted {
+			blocker.Kind = node.Acquire
+			m.Run(blocker)
 		}
 	}
 }
 
-// theirs is a request of somebody else, by the i-th of their holders. The holder has the same id on all masters.
+// blockerOp is a request of somebody else, by the i-th of their holders. The holder has the same id on all masters.
 // Otherwise the client would think that several callers try at the same moment, and try again.
-func theirs(kind node.Kind, p node.Primitive, keys node.Keys, i int) *node.Op {
+func blockerOp(kind node.Kind, p node.Primitive, keys node.Keys, i int) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Slot: -1,
-		Holder: fmt.Sprintf("somebody else %d", i), TTL: tenure, Retain: tenure,
+		Holder: fmt.Sprintf("somebody else %d", i), TTL: blockerTTL, Retain: blockerTTL,
 	}
 	if p == node.Writer && kind != node.Release { // while it waits for readers to end, no new ones get in
 		op.Ticket = &node.Ticket{Waiter: op.Holder, Settled: true}
@@ -161,7 +161,7 @@ func theirs(kind node.Kind, p node.Primitive, keys node.Keys, i int) *node.Op {
 func (f *Fake) ResetQueues(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, l := range f.asked(names...) {
+	for _, l := range f.requestedLocks(names...) {
 		for _, p := range []node.Primitive{node.Mutex, node.Semaphore, node.Writer} { // readers wait with writers
 			keys := l.keys.For(p)
 			for _, n := range f.nodes {
@@ -173,9 +173,9 @@ func (f *Fake) ResetQueues(names ...string) {
 	}
 }
 
-// asked returns the locks with these names that the code has asked for, or all if there are no names. The caller holds
+// requestedLocks returns the locks with these names that the code has requestedLocks for, or all if there are no names. The caller holds
 // mu.
-func (f *Fake) asked(names ...string) (found []lock) {
+func (f *Fake) requestedLocks(names ...string) (found []lock) {
 	for _, l := range f.locks {
 		if len(names) == 0 || slices.Contains(names, l.name) {
 			found = append(found, l)

@@ -24,15 +24,15 @@ var kinds = map[string]func(c *redlock.Client) redlock.Locker{
 	"writer":          func(c *redlock.Client) redlock.Locker { return c.RWMutex("x").Writer() },
 }
 
-func TestAHeldNameIsTakenUntilItIsFreed(t *testing.T) {
+func TestHold_BlocksUntilFree(t *testing.T) {
 	for kind, lock := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			fake := fakelock.New(t)
 			l := lock(fake.Client())
 			fake.Hold("x")
-			wantTaken(t, l)
-			wantTaken(t, l)
+			wantHeld(t, l)
+			wantHeld(t, l)
 			wantFree(t, fake.Client().Mutex("y"))
 			fake.Free("x")
 			wantFree(t, l)
@@ -41,7 +41,7 @@ func TestAHeldNameIsTakenUntilItIsFreed(t *testing.T) {
 }
 
 // The error is that of a lock that another client has, on real masters: who looks at the votes finds what is there.
-func TestTheErrorOfAHeldNameIsTheRealOne(t *testing.T) {
+func TestHold_ReturnsRealError(t *testing.T) {
 	fake := fakelock.New(t, fakelock.WithNodes(5))
 	fake.Hold("x")
 	_, err := fake.Client().Group([]string{"a", "x"}).TryAcquire(t.Context())
@@ -61,7 +61,7 @@ func TestTheErrorOfAHeldNameIsTheRealOne(t *testing.T) {
 }
 
 // Somebody who has a lock keeps it: whatever the time, the waiters, and the masters that forget.
-func TestAHeldNameIsTakenForAsLongAsItMust(t *testing.T) {
+func TestHold_NeverExpires(t *testing.T) {
 	for kind, lock := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -97,20 +97,20 @@ func TestAHeldNameIsTakenForAsLongAsItMust(t *testing.T) {
 	}
 }
 
-func TestWhatTheCodeHasIsSomebodyElsesAfterTheRelease(t *testing.T) {
+func TestHold_TakesOverAfterRelease(t *testing.T) {
 	for kind, lock := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			fake := fakelock.New(t)
 			l := lock(fake.Client())
-			lease := try(t, l)
+			lease := tryAcquire(t, l)
 			fake.Hold("x")
-			wantTaken(t, l)
+			wantHeld(t, l)
 			if err := lease.Verify(t.Context()); err != nil {
 				t.Errorf("the lease that was there: %v", err)
 			}
 			release(t, lease)
-			wantTaken(t, l)
+			wantHeld(t, l)
 			fake.FreeAll()
 			wantFree(t, l)
 		})
@@ -118,34 +118,34 @@ func TestWhatTheCodeHasIsSomebodyElsesAfterTheRelease(t *testing.T) {
 }
 
 // While the code reads, somebody else waits to write: that keeps new readers out, and no longer than until Free.
-func TestReadersComeInAgainWhenTheNameIsFreed(t *testing.T) {
+func TestFree_ReadmitsReaders(t *testing.T) {
 	fake := fakelock.New(t)
 	readers := fake.Client().RWMutex("x").Reader()
-	first := try(t, readers)
+	first := tryAcquire(t, readers)
 	fake.Hold("x")
-	wantTaken(t, readers)
+	wantHeld(t, readers)
 	fake.Free("x")
 	wantFree(t, readers)
 	release(t, first)
 }
 
-func TestFreeAllFreesEveryName(t *testing.T) {
+func TestFreeAll_FreesEveryName(t *testing.T) {
 	fake := fakelock.New(t)
 	names := []string{"a", "b", "c"}
 	for _, name := range names {
 		fake.Hold(name)
-		wantTaken(t, fake.Client().Mutex(name))
+		wantHeld(t, fake.Client().Mutex(name))
 	}
 	fake.FreeAll()
 	wantFree(t, fake.Client().Group(names))
 }
 
-func TestHoldAndFreeMayBeSaidTwiceAndOfAnything(t *testing.T) {
+func TestHold_Idempotent(t *testing.T) {
 	if record(func(r *recorder) {
 		fake := fakelock.New(r)
 		fake.Free("x")
 		fake.Hold("x")
-		wantTaken(t, fake.Client().Mutex("x"))
+		wantHeld(t, fake.Client().Mutex("x"))
 		fake.Hold("x")
 		fake.Free("x")
 		wantFree(t, fake.Client().Mutex("x"))
@@ -158,7 +158,7 @@ func TestHoldAndFreeMayBeSaidTwiceAndOfAnything(t *testing.T) {
 }
 
 // A name is held whatever the masters do, and by the key that the client's options make of it.
-func TestANameIsHeldDuringAnOutageAndUnderAnyPrefix(t *testing.T) {
+func TestHold_SurvivesOutageWithAnyPrefix(t *testing.T) {
 	for _, prefix := range []string{"", "lock", "shop:prod"} {
 		fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithKeyPrefix(prefix)))
 		for i := range 3 {
@@ -171,7 +171,7 @@ func TestANameIsHeldDuringAnOutageAndUnderAnyPrefix(t *testing.T) {
 		for i := range 3 {
 			fake.Node(i).Start()
 		}
-		wantTaken(t, fake.Client().Mutex("x"))
+		wantHeld(t, fake.Client().Mutex("x"))
 		wantFree(t, fake.Client().Mutex("lock:x"))
 		fake.Free("x")
 		wantFree(t, fake.Client().Mutex("x"))
@@ -179,7 +179,7 @@ func TestANameIsHeldDuringAnOutageAndUnderAnyPrefix(t *testing.T) {
 }
 
 // The order in which waiters come in is that of production.
-func TestWaitersOfAFreedNameComeInInOrder(t *testing.T) {
+func TestFree_WakesWaitersInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
@@ -203,7 +203,7 @@ func TestWaitersOfAFreedNameComeInInOrder(t *testing.T) {
 }
 
 // A waiter whose end the masters were not told of is in the way until its heartbeat has run out, or its queue is reset.
-func TestResetQueuesForgetsAbandonedWaiters(t *testing.T) {
+func TestResetQueues_RemovesAbandonedWaiters(t *testing.T) {
 	for kind, lock := range map[string]func(c *redlock.Client) redlock.Locker{
 		"fair mutex": kinds["fair mutex"],
 		"semaphore":  func(c *redlock.Client) redlock.Locker { return c.Semaphore("x", 1) },
@@ -230,7 +230,7 @@ func TestResetQueuesForgetsAbandonedWaiters(t *testing.T) {
 					}
 					fake.ResetQueues(names...)
 					if slices.Equal(names, []string{"y"}) {
-						wantTaken(t, l)
+						wantHeld(t, l)
 						time.Sleep(3 * time.Second)
 					}
 					wantFree(t, l)
@@ -241,7 +241,7 @@ func TestResetQueuesForgetsAbandonedWaiters(t *testing.T) {
 }
 
 // Only the abandoned are forgotten for good.
-func TestAWaiterThatIsAliveKeepsItsPlaceWhenQueuesAreReset(t *testing.T) {
+func TestResetQueues_KeepsOrderOfLiveWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
@@ -266,7 +266,7 @@ func TestAWaiterThatIsAliveKeepsItsPlaceWhenQueuesAreReset(t *testing.T) {
 	})
 }
 
-func TestFreeEndsAMinimumHold(t *testing.T) {
+func TestFree_EndsMinHold(t *testing.T) {
 	for name, free := range map[string]func(f *fakelock.Fake){
 		"Free": func(f *fakelock.Fake) { f.Free("report") }, "FreeAll": (*fakelock.Fake).FreeAll,
 	} {
@@ -311,7 +311,7 @@ func TestFreeAll_CostsNoMoreThanLocking(t *testing.T) {
 	fake := fakelock.New(t)
 	use := func() {
 		fake.Hold("held")
-		wantTaken(t, fake.Client().Mutex("held"))
+		wantHeld(t, fake.Client().Mutex("held"))
 		wantFree(t, fake.Client().Mutex("free"))
 	}
 	locking := testing.AllocsPerRun(5, use)

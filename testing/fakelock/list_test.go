@@ -20,7 +20,7 @@ func TestList_IncludesHold(t *testing.T) {
 			t.Errorf("List = %q, %v; want %q", got, err, want)
 		}
 	}
-	defer release(t, try(t, f.Client().Semaphore("order:1", 2)))
+	defer release(t, tryAcquire(t, f.Client().Semaphore("order:1", 2)))
 	f.Hold("order:2")
 	f.Hold("order:33")
 	f.Node(0).Stop()

@@ -15,7 +15,7 @@ type suite struct{ *testing.M }
 
 func (s suite) Run() int {
 	code := s.M.Run()
-	example.end()
+	example.runCleanups()
 	if example.Failed() {
 		fmt.Fprintf(os.Stderr, "the examples: %q\n", example.log)
 		return 1

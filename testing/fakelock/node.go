@@ -10,8 +10,8 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// hopeless is a round trip that is too long for every client with default settings.
-const hopeless = 500 * time.Millisecond
+// defaultNodeTimeout is a round trip that is too long for every client with default settings.
+const defaultNodeTimeout = 500 * time.Millisecond
 
 // Node is one of the masters. Its methods let it fail. In the client's errors it has the name by which you get it:
 // Node(0).
@@ -65,7 +65,7 @@ func (n *Node) Delay(d time.Duration) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.delay > hopeless {
+	if n.delay > defaultNodeTimeout {
 		n.master.Disconnect() // nobody waits for the old requests any more, and they would hold up the new ones
 	}
 	n.delay = d
@@ -81,8 +81,8 @@ func (n *Node) ClockRate(rate float64) {
 	n.master.ClockRate(rate)
 }
 
-// heal makes the master reachable again, without delay.
-func (n *Node) heal() {
+// restore makes the master reachable again, without delay.
+func (n *Node) restore() {
 	n.Delay(0)
 	n.Start()
 }

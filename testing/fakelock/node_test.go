@@ -16,15 +16,15 @@ import (
 const nodeTimeout = 500 * time.Millisecond
 
 // bubble runs f in a bubble of its own, with a fake of 3 masters.
-func bubble(t *testing.T, f func(t *testing.T, fake *fakelock.Fake)) {
+func runSynctest(t *testing.T, f func(t *testing.T, fake *fakelock.Fake)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, fakelock.New(t)) })
 }
 
 // faults are the ways to keep a master from answering, and how long a call then takes that needs its answer.
 var faults = map[string]struct {
-	harm, mend func(n *fakelock.Node)
-	takes      time.Duration
+	inject, repair func(n *fakelock.Node)
+	latency        time.Duration
 }{
 	"stopped":             {(*fakelock.Node).Stop, (*fakelock.Node).Start, 0},
 	"dropped":             {(*fakelock.Node).Drop, (*fakelock.Node).Start, nodeTimeout},
@@ -33,26 +33,26 @@ var faults = map[string]struct {
 	"slower than awaited": {func(n *fakelock.Node) { n.Delay(time.Hour) }, func(n *fakelock.Node) { n.Delay(0) }, nodeTimeout},
 }
 
-func TestAMinorityMayFailAndAMajorityIsAnOutage(t *testing.T) {
+func TestNode_OutageNeedsMajority(t *testing.T) {
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, fake *fakelock.Fake) {
+			runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 				x := fake.Client().Mutex("x")
-				fault.harm(fake.Node(2))
-				if d := took(func() { wantFree(t, x) }); d != 0 {
+				fault.inject(fake.Node(2))
+				if d := elapsed(func() { wantFree(t, x) }); d != 0 {
 					t.Errorf("one fails: took %v", d)
 				}
-				fault.harm(fake.Node(0))
-				d := took(func() {
+				fault.inject(fake.Node(0))
+				d := elapsed(func() {
 					if _, err := x.TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
 						t.Errorf("two fail: %v", err)
 					}
 				})
-				if d != fault.takes {
-					t.Errorf("two fail: took %v, want %v", d, fault.takes)
+				if d != fault.latency {
+					t.Errorf("two fail: took %v, want %v", d, fault.latency)
 				}
-				fault.mend(fake.Node(0))
-				if d := took(func() { wantFree(t, x) }); d != 0 {
+				fault.repair(fake.Node(0))
+				if d := elapsed(func() { wantFree(t, x) }); d != 0 {
 					t.Errorf("one is back: took %v", d)
 				}
 			})
@@ -61,9 +61,9 @@ func TestAMinorityMayFailAndAMajorityIsAnOutage(t *testing.T) {
 }
 
 // What was sent to a master while it dropped everything does not come later.
-func TestWhatWasDroppedIsLost(t *testing.T) {
-	bubble(t, func(t *testing.T, fake *fakelock.Fake) {
-		l := try(t, fake.Client().Mutex("x"))
+func TestNode_DropDiscardsRequests(t *testing.T) {
+	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
+		l := tryAcquire(t, fake.Client().Mutex("x"))
 		for i := range 3 {
 			fake.Node(i).Drop()
 		}
@@ -78,13 +78,13 @@ func TestWhatWasDroppedIsLost(t *testing.T) {
 	})
 }
 
-func TestDelayIsTheTimeOfARoundTrip(t *testing.T) {
-	bubble(t, func(t *testing.T, fake *fakelock.Fake) {
+func TestNode_DelaySetsRoundTrip(t *testing.T) {
+	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		fake.Node(0).Delay(10 * time.Millisecond)
 		fake.Node(1).Delay(30 * time.Millisecond)
 		fake.Node(2).Delay(200 * time.Millisecond)
 		var l *redlock.Lease
-		if d := took(func() { l = try(t, fake.Client().Mutex("x")) }); d != 30*time.Millisecond {
+		if d := elapsed(func() { l = tryAcquire(t, fake.Client().Mutex("x")) }); d != 30*time.Millisecond {
 			t.Errorf("took %v, want the time of the second fastest", d)
 		}
 		release(t, l)
@@ -92,21 +92,21 @@ func TestDelayIsTheTimeOfARoundTrip(t *testing.T) {
 }
 
 // The client's own limit counts, if it is longer than the default.
-func TestASlowMasterIsWaitedForAsLongAsTheClientSays(t *testing.T) {
+func TestNode_DelayHonorsNodeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t, fakelock.WithNodes(1), fakelock.WithClientOptions(redlock.WithNodeTimeout(2*time.Second)))
 		fake.Node(0).Delay(time.Second)
 		var l *redlock.Lease
-		if d := took(func() { l = try(t, fake.Client().Mutex("x")) }); d != time.Second {
+		if d := elapsed(func() { l = tryAcquire(t, fake.Client().Mutex("x")) }); d != time.Second {
 			t.Errorf("took %v", d)
 		}
 		release(t, l)
 	})
 }
 
-func TestAStoppedMasterRemembersAndAWipedOneForgets(t *testing.T) {
-	bubble(t, func(t *testing.T, fake *fakelock.Fake) {
-		l := try(t, fake.Client().Mutex("x"))
+func TestNode_OnlyWipeLosesData(t *testing.T) {
+	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
+		l := tryAcquire(t, fake.Client().Mutex("x"))
 		for i := range 3 {
 			fake.Node(i).Stop()
 			fake.Node(i).Start()
@@ -125,16 +125,16 @@ func TestAStoppedMasterRemembersAndAWipedOneForgets(t *testing.T) {
 	})
 }
 
-func TestALeaseIsLostEarlyToClocksThatRunTooFast(t *testing.T) {
+func TestNode_FastClocksExpireLease(t *testing.T) {
 	for _, tt := range []struct {
 		fast int
 		want error
 	}{{1, nil}, {2, redlock.ErrLeaseLost}} {
-		bubble(t, func(t *testing.T, fake *fakelock.Fake) {
+		runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 			for i := range tt.fast {
 				fake.Node(i).ClockRate(1.5)
 			}
-			l := try(t, fake.Client().Mutex("x", redlock.WithTTL(30*time.Second)))
+			l := tryAcquire(t, fake.Client().Mutex("x", redlock.WithTTL(30*time.Second)))
 			time.Sleep(21 * time.Second)
 			if err := l.Verify(t.Context()); !errors.Is(err, tt.want) {
 				t.Errorf("%d clocks run too fast: %v, want %v", tt.fast, err, tt.want)
@@ -146,7 +146,7 @@ func TestALeaseIsLostEarlyToClocksThatRunTooFast(t *testing.T) {
 	}
 }
 
-func TestWhatANodeCannotDoEndsTheTest(t *testing.T) {
+func TestNode_RejectsInvalidArguments(t *testing.T) {
 	for want, misuse := range map[string]func(f *fakelock.Fake){
 		"Node(3): there are 3 masters": func(f *fakelock.Fake) { f.Node(3).Stop() },
 		"Node(-1)":                     func(f *fakelock.Fake) { f.Node(-1).Stop() },
@@ -164,8 +164,8 @@ func TestWhatANodeCannotDoEndsTheTest(t *testing.T) {
 }
 
 // A wait outlasts an outage, as in production.
-func TestAWaiterComesInWhenTheOutageEnds(t *testing.T) {
-	bubble(t, func(t *testing.T, fake *fakelock.Fake) {
+func TestNode_StartUnblocksWaiter(t *testing.T) {
+	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		for i := range 3 {
 			fake.Node(i).Stop()
 		}
@@ -174,7 +174,7 @@ func TestAWaiterComesInWhenTheOutageEnds(t *testing.T) {
 				fake.Node(i).Start()
 			}
 		})
-		d := took(func() {
+		d := elapsed(func() {
 			if err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error { return nil }); err != nil {
 				t.Error(err)
 			}

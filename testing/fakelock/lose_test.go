@@ -11,13 +11,13 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-func TestLoseEndsEveryLeaseOfTheName(t *testing.T) {
+func TestLose_EndsEveryLease(t *testing.T) {
 	fake := fakelock.New(t)
 	c := fake.Client()
-	exclusive, group := try(t, c.Mutex("x")), try(t, c.Group([]string{"y", "z"}))
-	permits := []*redlock.Lease{try(t, c.Semaphore("x", 3)), try(t, c.Semaphore("x", 3)), try(t, c.Semaphore("y", 3))}
-	readers := []*redlock.Lease{try(t, c.RWMutex("x").Reader()), try(t, c.RWMutex("x").Reader())}
-	other := try(t, c.Mutex("xx"))
+	exclusive, group := tryAcquire(t, c.Mutex("x")), tryAcquire(t, c.Group([]string{"y", "z"}))
+	permits := []*redlock.Lease{tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("y", 3))}
+	readers := []*redlock.Lease{tryAcquire(t, c.RWMutex("x").Reader()), tryAcquire(t, c.RWMutex("x").Reader())}
+	other := tryAcquire(t, c.Mutex("xx"))
 
 	fake.Lose("x")
 	for _, l := range append(readers, exclusive, permits[0], permits[1]) {
@@ -35,10 +35,10 @@ func TestLoseEndsEveryLeaseOfTheName(t *testing.T) {
 }
 
 // A writer that was downgraded is a reader on the masters.
-func TestLoseEndsALeaseThatWasDowngraded(t *testing.T) {
+func TestLose_EndsDowngradedLease(t *testing.T) {
 	fake := fakelock.New(t)
 	rw := fake.Client().RWMutex("x")
-	l := try(t, rw.Writer())
+	l := tryAcquire(t, rw.Writer())
 	if err := rw.Downgrade(t.Context(), l); err != nil {
 		t.Fatal(err)
 	}
@@ -48,8 +48,8 @@ func TestLoseEndsALeaseThatWasDowngraded(t *testing.T) {
 }
 
 // What a lease is lost by need not be the reason why the masters cannot be reached.
-func TestALeaseIsLostAtOnceWhateverTheMastersDo(t *testing.T) {
-	for name, harm := range map[string]func(n *fakelock.Node){
+func TestLose_IgnoresNodeFaults(t *testing.T) {
+	for name, inject := range map[string]func(n *fakelock.Node){
 		"nothing": func(*fakelock.Node) {},
 		"stopped": (*fakelock.Node).Stop,
 		"dropped": (*fakelock.Node).Drop,
@@ -58,11 +58,11 @@ func TestALeaseIsLostAtOnceWhateverTheMastersDo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := fakelock.New(t)
-				l := try(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
+				l := tryAcquire(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
 				for i := range 3 {
-					harm(fake.Node(i))
+					inject(fake.Node(i))
 				}
-				if d := took(func() { fake.Lose("x") }); d != 0 {
+				if d := elapsed(func() { fake.Lose("x") }); d != 0 {
 					t.Errorf("took %v", d)
 				}
 				wantLost(t, l)
@@ -72,7 +72,7 @@ func TestALeaseIsLostAtOnceWhateverTheMastersDo(t *testing.T) {
 }
 
 // The function that Do runs sees the loss, and Do tells it, whatever the function returns.
-func TestDoTellsOfALeaseThatLoseHasEnded(t *testing.T) {
+func TestLose_ReportedByDo(t *testing.T) {
 	fake := fakelock.New(t)
 	for _, result := range []error{nil, errors.New("half done")} {
 		err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(ctx context.Context) error {
@@ -89,24 +89,24 @@ func TestDoTellsOfALeaseThatLoseHasEnded(t *testing.T) {
 }
 
 // Somebody else has taken over: the lease is lost, and the name is not free.
-func TestAHeldNameThatIsLostIsSomebodyElses(t *testing.T) {
+func TestLose_KeepsHold(t *testing.T) {
 	fake := fakelock.New(t)
-	l := try(t, fake.Client().Mutex("x"))
+	l := tryAcquire(t, fake.Client().Mutex("x"))
 	fake.Hold("x")
 	fake.Lose("x")
 	wantLost(t, l)
-	wantTaken(t, fake.Client().Mutex("x"))
+	wantHeld(t, fake.Client().Mutex("x"))
 	if err := l.Release(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {
 		t.Errorf("release of what was lost: %v", err)
 	}
-	wantTaken(t, fake.Client().Mutex("x"))
+	wantHeld(t, fake.Client().Mutex("x"))
 }
 
 // A slip in the name would be hard to find otherwise.
-func TestLoseOfWhatIsNotHeldIsLogged(t *testing.T) {
+func TestLose_LogsUnknownName(t *testing.T) {
 	r := record(func(r *recorder) {
 		fake := fakelock.New(r)
-		l := try(r, fake.Client().Mutex("seat:A1"))
+		l := tryAcquire(r, fake.Client().Mutex("seat:A1"))
 		fake.Lose("sead:A1")
 		release(r, l)
 	})
@@ -115,12 +115,12 @@ func TestLoseOfWhatIsNotHeldIsLogged(t *testing.T) {
 	}
 }
 
-func TestHoldOfWhatNobodyAsksForIsLogged(t *testing.T) {
+func TestHold_LogsUnusedName(t *testing.T) {
 	r := record(func(r *recorder) {
 		fake := fakelock.New(r)
 		fake.Hold("a,b")
 		fake.Hold("a")
-		wantTaken(t, fake.Client().Group([]string{"b", "a"}))
+		wantHeld(t, fake.Client().Group([]string{"b", "a"}))
 	})
 	if r.Failed() || len(r.log) != 1 || r.log[0] != `fakelock: Hold("a,b"): nobody has asked for that name; the code has asked for ["a" "b"]` {
 		t.Errorf("failed: %v, log %q", r.Failed(), r.log)

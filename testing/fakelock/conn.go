@@ -8,15 +8,15 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// line is the client's connection to a master. Hold and Lose take effect on the master just before the client's next
+// conn is the client's connection to a master. Hold and Lose take effect on the master just before the client's next
 // request.
-type line struct {
+type conn struct {
 	*memnode.Node
 	fake *Fake
 }
 
 // Scan adds the names passed to Hold, which reach the master only with the first request for them.
-func (l *line) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
+func (l *conn) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
 	keys, err := l.Node.Scan(ctx, substring, keep)
 	if err != nil {
 		return keys, err
@@ -30,16 +30,16 @@ func (l *line) Scan(ctx context.Context, substring string, keep func(key string)
 }
 
 // Put sends the call.
-func (l *line) Put(c *node.Call) {
+func (l *conn) Put(c *node.Call) {
 	switch c.Op.Kind {
 	case node.Raise, node.Extend, node.Repair, node.Release, node.Leave: // only a holder, or a waiter that gives up, asks for these
 	case node.Verify:
 		if l.fake.isLosing(node.IDOf(c.Op.Holder)) {
-			l.lose(c)
+			l.releaseAndVerify(c)
 			return
 		}
 	default:
-		c.Op = l.fake.precede(l.Master, c.Op)
+		c.Op = l.fake.applyHolds(l.Master, c.Op)
 	}
 	l.Node.Put(c)
 }

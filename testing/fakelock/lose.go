@@ -18,11 +18,11 @@ func (f *Fake) Lose(name string) {
 	f.tb.Helper()
 	found := false
 	var others []string
-	for _, l := range f.held() {
+	for _, l := range f.activeLeases() {
 		others = append(others, l.Names()...)
 		if slices.Contains(l.Names(), name) {
 			found = true
-			f.lose(l.Lease)
+			f.loseLease(l.Lease)
 		}
 	}
 	if !found {
@@ -30,20 +30,20 @@ func (f *Fake) Lose(name string) {
 	}
 }
 
-// lose lets a lease find out that the masters have lost it.
-func (f *Fake) lose(l *redlock.Lease) {
+// loseLease lets a lease find out that the masters have lost it.
+func (f *Fake) loseLease(l *redlock.Lease) {
 	f.setLosing(l.Holder(), true)
 	defer f.setLosing(l.Holder(), false)
-	_ = l.Verify(context.WithValue(context.Background(), own{}, true)) // the error is the loss
+	_ = l.Verify(context.WithValue(context.Background(), internalCallKey{}, true)) // the error is the loss
 }
 
-// own marks calls of the fake itself, by their context.
-type own struct{}
+// internalCallKey marks calls of the fake itself, by their context.
+type internalCallKey struct{}
 
-func (f *Fake) setLosing(holder string, is bool) {
+func (f *Fake) setLosing(holder string, losing bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.losing[holder] = is
+	f.losing[holder] = losing
 }
 
 func (f *Fake) isLosing(holder string) bool {
@@ -52,9 +52,9 @@ func (f *Fake) isLosing(holder string) bool {
 	return f.losing[holder]
 }
 
-// lose removes a holder's lock from the master, and then answers the request whether it is there. It works in whatever
+// releaseAndVerify removes a holder's lock from the master, and then answers the request whether it is there. It works in whatever
 // state the master is.
-func (l *line) lose(c *node.Call) {
+func (l *conn) releaseAndVerify(c *node.Call) {
 	release := *c.Op
 	release.Kind = node.Release
 	l.Run(&release)

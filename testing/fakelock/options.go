@@ -6,9 +6,9 @@ import "github.com/redquorum/locks/redlock"
 type Option func(c *config)
 
 type config struct {
-	nodes      int
-	checksLeak bool
-	client     []redlock.ClientOption
+	nodes     int
+	leakCheck bool
+	client    []redlock.ClientOption
 }
 
 // WithNodes sets the number of masters. Default 3.
@@ -22,4 +22,4 @@ func WithClientOptions(opts ...redlock.ClientOption) Option {
 
 // WithLeakCheck sets whether a test fails if a lease is still held a second after its end. Default: it does, unless the
 // test has already failed.
-func WithLeakCheck(on bool) Option { return func(c *config) { c.checksLeak = on } }
+func WithLeakCheck(on bool) Option { return func(c *config) { c.leakCheck = on } }

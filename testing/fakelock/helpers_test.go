@@ -29,7 +29,7 @@ func record(test func(r *recorder)) *recorder {
 	done := make(chan struct{})
 	go func() { // which Fatal ends
 		defer close(done)
-		defer r.end()
+		defer r.runCleanups()
 		test(r)
 	}()
 	<-done
@@ -37,7 +37,7 @@ func record(test func(r *recorder)) *recorder {
 }
 
 // end runs the cleanups.
-func (r *recorder) end() {
+func (r *recorder) runCleanups() {
 	for len(r.cleanups) > 0 {
 		last := len(r.cleanups) - 1
 		f := r.cleanups[last]
@@ -55,16 +55,20 @@ func (r *recorder) Failed() bool {
 	return r.failed
 }
 
-func (r *recorder) note(text string, failed bool) {
+func (r *recorder) addMessage(text string, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.log = append(r.log, text)
 	r.failed = r.failed || failed
 }
 
-func (r *recorder) Logf(format string, args ...any)   { r.note(fmt.Sprintf(format, args...), false) }
-func (r *recorder) Error(args ...any)                 { r.note(fmt.Sprint(args...), true) }
-func (r *recorder) Errorf(format string, args ...any) { r.note(fmt.Sprintf(format, args...), true) }
+func (r *recorder) Logf(format string, args ...any) {
+	r.addMessage(fmt.Sprintf(format, args...), false)
+}
+func (r *recorder) Error(args ...any) { r.addMessage(fmt.Sprint(args...), true) }
+func (r *recorder) Errorf(format string, args ...any) {
+	r.addMessage(fmt.Sprintf(format, args...), true)
+}
 
 func (r *recorder) Fatal(args ...any) {
 	r.Error(args...)
@@ -99,7 +103,7 @@ func (r *recorder) wantPassed(t *testing.T) {
 }
 
 // try acquires what must be free; nil if that failed.
-func try(t testing.TB, l redlock.Locker) *redlock.Lease {
+func tryAcquire(t testing.TB, l redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.TryAcquire(context.Background())
 	if err != nil {
@@ -119,7 +123,7 @@ func release(t testing.TB, l *redlock.Lease) {
 }
 
 // wantTaken checks that somebody has the lock.
-func wantTaken(t testing.TB, l redlock.Locker) {
+func wantHeld(t testing.TB, l redlock.Locker) {
 	t.Helper()
 	_, err := l.TryAcquire(context.Background())
 	if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrNoQuorum) {
@@ -130,7 +134,7 @@ func wantTaken(t testing.TB, l redlock.Locker) {
 // wantFree checks that nobody has the lock.
 func wantFree(t testing.TB, l redlock.Locker) {
 	t.Helper()
-	release(t, try(t, l))
+	release(t, tryAcquire(t, l))
 }
 
 // wantLost checks that the lease is over because it was lost.
@@ -142,7 +146,7 @@ func wantLost(t testing.TB, l *redlock.Lease) {
 }
 
 // took returns how long f took.
-func took(f func()) time.Duration {
+func elapsed(f func()) time.Duration {
 	start := time.Now()
 	f()
 	return time.Since(start)

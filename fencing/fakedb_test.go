@@ -1,0 +1,103 @@
+package fencing_test
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// database answers every query with the rows that it was given, and writes down what it was asked. The statements
+// themselves are tried on real databases, in the module integration.
+type fakeDB struct {
+	rows      []driver.Value // of one column
+	echo      bool           // reply with the token of the query instead of rows
+	commitErr error
+
+	mu  sync.Mutex
+	log []string
+}
+
+func (d *fakeDB) open(t *testing.T) *sql.DB {
+	db := sql.OpenDB(d)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func (d *fakeDB) logf(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.log = append(d.log, fmt.Sprintf(format, args...))
+}
+
+// asked returns what the database was asked since the last call.
+func (d *fakeDB) takeLog() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	log := strings.Join(d.log, ", ")
+	d.log = nil
+	return log
+}
+
+func (d *fakeDB) Connect(context.Context) (driver.Conn, error) {
+	d.logf("connect")
+	return fakeConn{d}, nil
+}
+
+func (d *fakeDB) Driver() driver.Driver { return nil }
+
+type fakeConn struct{ *fakeDB }
+
+func (fakeConn) Prepare(string) (driver.Stmt, error) { return nil, errors.New("not prepared here") }
+func (fakeConn) Close() error                        { return nil }
+
+func (c fakeConn) Begin() (driver.Tx, error) {
+	c.logf("begin")
+	return c, nil
+}
+
+func (c fakeConn) BeginTx(_ context.Context, opts driver.TxOptions) (driver.Tx, error) {
+	if level := sql.IsolationLevel(opts.Isolation); level != sql.LevelDefault {
+		c.logf("isolate %v", level)
+	}
+	return c.Begin()
+}
+
+func (c fakeConn) Commit() error {
+	c.logf("commit")
+	return c.commitErr
+}
+
+func (c fakeConn) Rollback() error {
+	c.logf("rollback")
+	return nil
+}
+
+func (c fakeConn) QueryContext(_ context.Context, _ string, args []driver.NamedValue) (driver.Rows, error) {
+	c.logf("raise %v to %v", args[0].Value, args[1].Value)
+	if c.echo {
+		return &fakeRows{left: []driver.Value{args[1].Value}}, nil
+	}
+	return &fakeRows{left: c.rows}, nil
+}
+
+type fakeRows struct{ left []driver.Value }
+
+func (*fakeRows) Columns() []string { return []string{"token"} }
+func (*fakeRows) Close() error      { return nil }
+
+func (a *fakeRows) Next(row []driver.Value) error {
+	if len(a.left) == 0 {
+		return io.EOF
+	}
+	row[0], a.left = a.left[0], a.left[1:]
+	if err, failed := row[0].(error); failed {
+		return err
+	}
+	return nil
+}

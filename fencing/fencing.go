@@ -1,31 +1,28 @@
-// Package fencing lets storage refuse the writes of those who no longer hold a lock.
+// Package fencing lets storage reject writes from former lock holders.
 //
-// A lock cannot stop a holder that is paused. A process may get a lock, stand still until its lease has ended, and then
-// go on writing while the next holder is at work. Only the storage can refuse that write. For this, every lease has a
-// Token: a number that is greater than those of all earlier leases of the same name. A Guard remembers the highest
-// token that it has seen for each name, and refuses all lower ones.
+// A lock cannot stop a paused holder. A process may acquire a lock, stall until its lease has expired, and resume
+// writing while the next holder is active. Only the storage can reject that write. Every lease therefore carries an
+// increasing [Token], and a [Guard] records the highest token it has seen for each name and rejects lower ones.
 //
-// # Check and write in one step
+// # Atomic check and write
 //
-// If these are two steps, a newer holder can check and write in between, and the older write lands on top. There are
-// three ways to make them one:
+// Unless the check and the write are atomic, a newer holder can write between them and be overwritten by the older one.
+// Make them atomic with one of:
 //
-//   - one transaction: SQLGuard.Tx or CheckTx,
-//   - one script: package redisguard,
-//   - a lock of the storage itself around both: see the example of MemoryGuard.
+//   - a transaction: [SQLGuard.Tx] or [CheckTx]
+//   - a Redis script: [github.com/redquorum/locks/fencing/redisguard]
+//   - a mutex in the storage itself: see the [MemoryGuard] example
 //
-// # If you read before you write
+// # Read-modify-write
 //
-// A guard does not know who holds the lock. Until the new holder has shown its token, the old one can still write, even
-// after the new one has read. Then the new holder decides by old data. There are two ways to prevent this:
+// A guard does not know who holds the lock. Until the new holder's token has been checked, the previous holder can
+// still write, invalidating what the new one has read. Either check the token before reading, as
+// [github.com/redquorum/locks/redlock.WithFence] does for every lease, or check, read and write in one [SQLGuard.Tx].
 //
-//   - Show the token before you read: redlock.WithFence does that for every lease.
-//   - Check, read and write in one transaction: SQLGuard.Tx.
+// # Exclusive locks only
 //
-// # Which locks
-//
-// Use tokens of mutexes, groups and writers. The holders of a semaphore and the readers of a read-write lock work side
-// by side, and a guard would refuse all but the newest.
+// Fence with the tokens of mutexes, groups and writers. Semaphore holders and readers run concurrently, and a guard
+// would reject all but the newest.
 package fencing
 
 import (
@@ -34,26 +31,24 @@ import (
 	"fmt"
 )
 
-// Token is the number that a lease shows to storage. Each lease has a greater one than all earlier leases of the same
-// name. It stays the same when the lease is extended. Tokens are positive, so 0 is not a token.
+// Token is a fencing token: a positive number that is greater for each successive lease of a name, under the conditions
+// in docs/guarantees.md. Extending a lease does not change its token. The zero value is not a valid token.
 type Token int64
 
-// Guard remembers the highest token that it has accepted for each name. All guards are safe for concurrent use.
+// Guard records the highest token accepted for each name. Implementations must be safe for concurrent use.
 type Guard interface {
-	// Check asks whether the holder of token t may still write under name.
+	// Check returns nil if t is the highest token seen for name, and rejects lower tokens from then on. The same token
+	// may be checked repeatedly.
 	//
-	// If it returns nil, t is the highest token so far. The guard remembers it, and refuses all lower ones from now on.
-	// You can check the same token as often as you like.
-	//
-	// If it returns an error, do not write. The error matches ErrStale if a higher token was seen. Then your lease is
-	// over, and trying again cannot help. It matches ctx.Err() if ctx has ended before the check. With any other error
-	// nothing is decided: the token was not positive, or the storage did not answer. The guard may have remembered t
-	// all the same. This does no harm, as only leases that are over have lower tokens.
+	// After an error the caller must not write. The error matches [ErrStale] if a higher token was seen, and ctx.Err()
+	// if ctx was already done. Any other error, such as a non-positive token or a storage failure, leaves the check
+	// undecided. The guard may still have recorded t, which is harmless because lower tokens belong to leases that have
+	// ended.
 	Check(ctx context.Context, name string, t Token) error
 }
 
-// ErrStale means that a guard has seen a higher token for the name: somebody else has held the lock since. Compare with
-// errors.Is.
+// ErrStale indicates that a guard has seen a higher token for the name. The lock has passed to a later holder, so
+// retrying cannot help. Compare with [errors.Is].
 var ErrStale = errors.New("fencing: stale token")
 
 // ErrInvalid indicates that a guard is misconfigured or cannot store a name, so retrying cannot help. Compare with
@@ -69,7 +64,7 @@ func (invalidError) Unwrap() error { return ErrInvalid }
 
 func invalidf(format string, args ...any) error { return invalidError(fmt.Sprintf(format, args...)) }
 
-// checkArgs refuses a context that has ended, and numbers that are not tokens.
+// checkArgs returns an error if ctx is done or t is not positive.
 func checkArgs(ctx context.Context, name string, t Token) error {
 	if err := ctx.Err(); err != nil {
 		return uncheckedError(name, t, err)
@@ -80,7 +75,7 @@ func checkArgs(ctx context.Context, name string, t Token) error {
 	return nil
 }
 
-// compareTokens decides whether t is accepted. highest is the highest token for name, after the guard has seen t.
+// compareTokens returns the result of checking t, given the highest token stored after the attempt to record t.
 func compareTokens(name string, t, highest Token) error {
 	switch {
 	case highest == t:

@@ -5,12 +5,12 @@ import (
 	"sync"
 )
 
-// MemoryGuard is a Guard for storage inside of this process: a cache, a file that only this process writes, a test. It
-// is safe for concurrent use, and its zero value is ready.
+// MemoryGuard is a [Guard] for storage owned by one process, such as a cache or a private file. It is safe for
+// concurrent use, and the zero value is ready to use.
 //
-// It remembers every name for as long as it lives. So it grows with the number of names, by the name and some tens of
-// bytes for each. If you always use new names, such as one for each order, do not keep it for longer than the storage
-// that it protects. It forgets everything when the process ends. Storage that lives longer needs another guard.
+// Names are never evicted, and each costs its length plus a few tens of bytes. With an unbounded set of names, such as
+// one per order, discard the guard along with the storage it protects. Tokens are not persisted, so storage that
+// outlives the process needs a different guard.
 type MemoryGuard struct {
 	mu      sync.Mutex
 	highest map[string]Token
@@ -18,16 +18,13 @@ type MemoryGuard struct {
 
 var _ Guard = (*MemoryGuard)(nil)
 
-// NewMemoryGuard returns a guard that has seen no token yet.
+// NewMemoryGuard returns an empty guard.
 func NewMemoryGuard() *MemoryGuard {
 	return &MemoryGuard{}
 }
 
-// Check accepts t unless it has accepted a higher token for name: see Guard. If it returns an error, nothing has
-// changed.
-//
-// It does no I/O, so it looks at ctx only once, at the beginning. To check and write in one step, hold a lock of your
-// own around both.
+// Check implements [Guard]. It does no I/O, consults ctx only on entry, and records nothing if it fails. To make the
+// check and the write atomic, hold a mutex around both.
 func (g *MemoryGuard) Check(ctx context.Context, name string, t Token) error {
 	if err := checkArgs(ctx, name, t); err != nil {
 		return err
@@ -35,7 +32,7 @@ func (g *MemoryGuard) Check(ctx context.Context, name string, t Token) error {
 	return compareTokens(name, t, g.raise(name, t))
 }
 
-// raise remembers t if it is higher than the highest token of name, and returns the highest.
+// raise records t if it exceeds the highest token for name, and returns the resulting highest token.
 func (g *MemoryGuard) raise(name string, t Token) Token {
 	g.mu.Lock()
 	defer g.mu.Unlock()

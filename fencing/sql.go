@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// Dialect is the kind of database behind a SQLGuard.
+// Dialect identifies the SQL dialect of a [SQLGuard].
 type Dialect int
 
 const (
@@ -24,21 +24,20 @@ const (
 	MySQL
 )
 
-// defaultTable is the table in the statements below. A guard with another table replaces it.
+// defaultTable is the table name used in dialects. SQLGuard.statements substitutes the configured name.
 const defaultTable = "fencing_tokens"
 
-// statements are the SQL that a guard sends.
+// statements holds the SQL for one dialect.
 type statements struct {
-	create string // creates the table, unless it exists
-	raise  string // stores the token if it is higher, and returns the highest if the database can do that
+	create string // creates the table if it does not exist
+	raise  string // stores the token if it is higher, and returns the highest if the dialect supports it
 	read   string // returns the highest token, if raise cannot
 }
 
-// raise locks the row of the name until the transaction ends, even if the token does not change. If the name is new,
-// others wait too.
+// In every dialect, raise locks the name's row until the transaction ends, even if the row is new or unchanged.
 var dialects = map[Dialect]statements{
 	PostgreSQL: {
-		// If two sessions create the same table at once, one of them may fail. So they take turns.
+		// Concurrent CREATE TABLE IF NOT EXISTS statements can fail, so an advisory lock serializes them.
 		create: `DO $$ BEGIN
 	PERFORM pg_advisory_xact_lock(hashtext('fencing_tokens'));
 	CREATE TABLE IF NOT EXISTS fencing_tokens (name text PRIMARY KEY, token bigint NOT NULL);
@@ -52,29 +51,29 @@ ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token) RE
 ON CONFLICT (name) DO UPDATE SET token = max(seen.token, excluded.token) RETURNING token`,
 	},
 	MySQL: {
-		// Text would ignore case, accents and spaces at the end. 3072 bytes is the maximum length of a key.
+		// A text column would ignore case, accents and trailing spaces. InnoDB limits keys to 3072 bytes.
 		create: `
 CREATE TABLE IF NOT EXISTS fencing_tokens (name varbinary(3072) PRIMARY KEY, token bigint NOT NULL) ENGINE=InnoDB
 `,
 		raise: `INSERT INTO fencing_tokens (name, token) VALUES (?, ?)
 ON DUPLICATE KEY UPDATE token = greatest(token, VALUES(token))`,
-		// Without FOR UPDATE, a transaction that has read before would see an old token. LAST_INSERT_ID would return the
-		// token too, but hide that the server has cut off a long name, as it does without strict mode.
+		// Without FOR UPDATE, a transaction could read a stale token from its snapshot. LAST_INSERT_ID would also
+		// return the token, but would hide the silent truncation of long names outside strict mode.
 		read: `SELECT token FROM fencing_tokens WHERE name = ? FOR UPDATE`,
 	},
 }
 
-// validTableName matches names that need no quotes. PostgreSQL cuts names off after 63 bytes, so two tables could become
-// one.
+// validTableName matches identifiers that need no quoting. PostgreSQL truncates identifiers to 63 bytes, so longer
+// names could collide.
 var validTableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
-// SQLGuard is a Guard that keeps its tokens in a table of your SQL database, next to the data that they protect. It is
-// safe for concurrent use, by any number of processes.
+// SQLGuard is a [Guard] that stores tokens in a SQL table, next to the data they protect. It is safe for concurrent use
+// by any number of goroutines and processes.
 //
-// The table has one row for each name, and never deletes it: without the row, an old token would be accepted.
+// The table has one row per name. Rows are never deleted, since a missing row would admit a stale token.
 //
-// SQLite has one writer at a time. Set a busy timeout (PRAGMA busy_timeout), so that the others wait. Otherwise their
-// checks fail at once with an error of the driver.
+// SQLite allows one writer at a time. Set PRAGMA busy_timeout, or concurrent checks fail immediately with a driver
+// error.
 type SQLGuard struct {
 	db        *sql.DB
 	dialect   Dialect
@@ -84,33 +83,33 @@ type SQLGuard struct {
 
 var _ Guard = (*SQLGuard)(nil)
 
-// NewSQLGuard returns a guard that uses db, which stays yours. It does no I/O. Create the table before the first check:
-// see EnsureSchema. If the dialect is unknown, the methods of the guard return an error. db may be nil if you only use
-// CheckTx.
+// NewSQLGuard returns a guard backed by db. It does no I/O and does not take ownership of db, which may be nil if the
+// guard is used only with [CheckTx]. The table must exist before the first check; see [SQLGuard.EnsureSchema]. If the
+// dialect is unknown, the guard's operations fail with [ErrInvalid].
 func NewSQLGuard(db *sql.DB, d Dialect) *SQLGuard {
 	return &SQLGuard{db: db, dialect: d, table: defaultTable}
 }
 
-// WithTable returns a copy of the guard that uses another table than fencing_tokens. Services with different masters or
-// key prefixes need different tables, as their tokens cannot be compared. A new table knows no tokens yet.
+// WithTable returns a copy of g that uses the named table instead of fencing_tokens. Tokens are not carried over.
+// Services with different masters or key prefixes need separate tables, because their tokens are not comparable.
 //
-// The name may have letters, digits and underscores, and a schema in front: "billing_tokens", "billing.tokens". With
-// any other name, the methods of the guard return an error.
+// The name consists of letters, digits and underscores, and may be schema-qualified: "billing_tokens",
+// "billing.tokens". With any other name, the guard's operations fail with [ErrInvalid].
 func (g *SQLGuard) WithTable(name string) *SQLGuard {
 	clone := *g
 	clone.table = name
 	return &clone
 }
 
-// WithTxOptions returns a copy of the guard whose Tx uses these options, such as an isolation level.
+// WithTxOptions returns a copy of g whose [SQLGuard.Tx] begins transactions with opts.
 func (g *SQLGuard) WithTxOptions(opts *sql.TxOptions) *SQLGuard {
 	clone := *g
 	clone.txOptions = opts
 	return &clone
 }
 
-// EnsureSchema creates the guard's table, unless it exists. You can call it at every start, also from several processes
-// at once. It needs the right to create tables. If your migrations create tables, let them create this one too: see
+// EnsureSchema creates the guard's table if it does not exist. It may be called at every startup, by several processes
+// concurrently, and requires permission to create tables. To create the table in a migration instead, see
 // docs/fencing.md.
 func (g *SQLGuard) EnsureSchema(ctx context.Context) error {
 	s, err := g.statements()
@@ -123,8 +122,8 @@ func (g *SQLGuard) EnsureSchema(ctx context.Context) error {
 	return nil
 }
 
-// Check accepts t unless a higher token was accepted for name: see Guard. A newer holder may come between the check and
-// your write. To do both in one step, use Tx or CheckTx.
+// Check implements [Guard]. A newer holder may write between the check and the caller's write; use [SQLGuard.Tx] or
+// [CheckTx] to make the two atomic.
 func (g *SQLGuard) Check(ctx context.Context, name string, t Token) error {
 	return g.check(ctx, name, t, drainingQuery(ctx, g.db))
 }
@@ -148,23 +147,20 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 	})
 }
 
-// Tx checks t and calls fn in one transaction. It commits if fn returns nil.
+// Tx checks t and calls fn in one transaction, which it commits if fn returns nil. Other checks of name block until the
+// transaction ends, so a nil result means that fn's writes were committed while t was the highest token.
 //
-// If Tx returns nil, all that fn wrote is there, and t was still the highest token of name. Everybody else who checks
-// name waits until the transaction has ended.
+// If a higher token was seen, fn is not called and the error matches [ErrStale]. An error from fn is returned
+// unchanged. After an error or a panic, nothing is written and t is not recorded, with one exception: a failed commit
+// may have taken effect, and the caller must determine whether it did before writing again.
 //
-// If Tx returns an error, nothing was written, and t is not remembered. The same is true if fn panics. The error
-// matches ErrStale if a higher token was seen; then fn was not called. Errors of fn are returned as they are. There is
-// one exception: if the commit itself fails, the database may have carried it out or not. Find out which before you
-// write again.
+// fn must not end the transaction or check the same name, which would deadlock. It should be brief: if the process
+// pauses inside fn, the next holder blocks until the database ends the session. Bound that with
+// idle_in_transaction_session_timeout on PostgreSQL or idle_transaction_timeout on MariaDB. SQLite has no such limit.
 //
-// fn must not end the transaction, and must not check the same name, or it waits for itself. Keep it short. If the
-// process is paused inside of fn, the next holder waits until the database ends the session. Set
-// idle_in_transaction_session_timeout for PostgreSQL and idle_transaction_timeout for MariaDB. SQLite waits for ever.
-//
-// The default isolation level of the database is enough. WithTxOptions sets another. If a check had to wait, it may
-// fail with SQLSTATE 40001. Then try again. This happens on PostgreSQL with a stricter level than READ COMMITTED. On
-// MySQL it happens if several wait for a new name, and the first of them rolls back.
+// The default isolation level is sufficient; [SQLGuard.WithTxOptions] selects another. A check that had to wait may
+// fail with SQLSTATE 40001 and should then be retried. This happens on PostgreSQL above READ COMMITTED, and on MySQL
+// when several transactions wait for a new name and the first rolls back.
 func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx) error) error {
 	if err := checkArgs(ctx, name, t); err != nil {
 		return err
@@ -173,7 +169,7 @@ func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx
 	if err != nil {
 		return uncheckedError(name, t, err)
 	}
-	defer func() { _ = tx.Rollback() }() // does nothing after a commit
+	defer func() { _ = tx.Rollback() }() // no-op after a commit
 	if err := g.check(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
 		return err
 	}
@@ -182,29 +178,29 @@ func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx
 	}
 	if err := tx.Commit(); err != nil {
 		if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil {
-			err = ctx.Err() // the transaction was rolled back for this reason
+			err = ctx.Err() // the cause of the rollback
 		}
 		return fmt.Errorf("fencing: %q: commit with token %d: %w", name, t, err)
 	}
 	return nil
 }
 
-// CheckTx checks t in a transaction that you have already begun. Pass the method of the transaction that queries one
-// row:
+// CheckTx checks t within an existing transaction. queryRow is the transaction's single-row query method:
 //
 //	fencing.CheckTx(ctx, guard, tx.QueryRowContext, name, token)                    // database/sql, sqlx
 //	fencing.CheckTx(ctx, guard, tx.Statement.ConnPool.QueryRowContext, name, token) // GORM
 //	fencing.CheckTx(ctx, guard, tx.QueryRow, name, token)                           // pgx, river
 //
-// Check first, then read. The check may wait for an earlier holder, so all that you have read before it is out of date.
-// Under REPEATABLE READ, the default of MySQL, all that you read after it is out of date too. PostgreSQL then fails the
-// check with SQLSTATE 40001.
+// Call CheckTx before any read. The check may wait for an earlier holder, which makes preceding reads stale. Under
+// REPEATABLE READ, the MySQL default, a preceding read fixes the snapshot and makes later reads stale too; PostgreSQL
+// fails the check with SQLSTATE 40001 instead.
 //
-// If CheckTx returns nil, t is the highest token of name, and everybody else who checks name waits until your
-// transaction ends. The guard remembers t if you commit. If CheckTx returns an error, roll back. The errors are those
-// of Guard.Check, and Tx says when to try again.
+// If CheckTx returns nil, t is the highest token for name and is recorded on commit; other checks of name block until
+// the transaction ends. Otherwise the caller must roll back. See [Guard] for the errors and [SQLGuard.Tx] for when to
+// retry.
 func CheckTx[Row interface{ Scan(dest ...any) error }](
-	ctx context.Context, g *SQLGuard, queryRow func(ctx context.Context, query string, args ...any) Row, name string, t Token,
+	ctx context.Context, g *SQLGuard, queryRow func(ctx context.Context, query string, args ...any) Row,
+	name string, t Token,
 ) error {
 	return g.check(ctx, name, t, func(query string, args ...any) (highest Token, err error) {
 		err = queryRow(ctx, query, args...).Scan(&highest)
@@ -215,7 +211,7 @@ func CheckTx[Row interface{ Scan(dest ...any) error }](
 	})
 }
 
-// tokenQuery runs a statement and returns the token in its row, or 0 if there is no row.
+// A tokenQuery runs a statement and returns the token it selects, or 0 if there is no row.
 type tokenQuery func(query string, args ...any) (Token, error)
 
 func (g *SQLGuard) check(ctx context.Context, name string, t Token, queryToken tokenQuery) error {
@@ -239,17 +235,20 @@ func (g *SQLGuard) check(ctx context.Context, name string, t Token, queryToken t
 	return compareTokens(name, t, highest)
 }
 
-// drainingQuery asks a *sql.DB or a *sql.Tx, and reads the answer to its end. Outside of a transaction, only this commits
-// the statement.
-func drainingQuery(ctx context.Context, db interface {
+// querier is a *sql.DB or a *sql.Tx.
+type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}) tokenQuery {
+}
+
+// drainingQuery returns a tokenQuery that reads each result to the end. Outside a transaction, the statement does not
+// commit until then.
+func drainingQuery(ctx context.Context, db querier) tokenQuery {
 	return func(query string, args ...any) (t Token, _ error) {
 		rows, err := db.QueryContext(ctx, query, args...)
 		if err != nil {
 			return 0, err
 		}
-		defer func() { _ = rows.Close() }() // Err has returned the error
+		defer func() { _ = rows.Close() }() // rows.Err reports any failure
 		for rows.Next() {
 			if err := rows.Scan(&t); err != nil {
 				return 0, err
@@ -259,13 +258,15 @@ func drainingQuery(ctx context.Context, db interface {
 	}
 }
 
+// statements validates the configuration and returns the SQL for the guard's dialect and table.
 func (g *SQLGuard) statements() (statements, error) {
 	s, ok := dialects[g.dialect]
 	if !ok {
 		return s, invalidf("%d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
 	}
 	if !validTableName.MatchString(g.table) {
-		return s, invalidf("%q cannot be the name of the table: use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
+		return s, invalidf("%q cannot be the name of the table: "+
+			"use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
 	}
 	for _, statement := range []*string{&s.create, &s.raise, &s.read} {
 		*statement = strings.ReplaceAll(*statement, defaultTable, g.table)

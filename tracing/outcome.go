@@ -9,7 +9,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// The attributes of spans and metrics.
+// Attribute keys of spans and metrics.
 const (
 	acquisitionKey = attribute.Key("redlock.acquisition")
 	nameKey        = attribute.Key("redlock.name")
@@ -24,22 +24,22 @@ const (
 	errorKey       = attribute.Key("error.type")
 )
 
-// outcome is the result of an operation, in one word.
+// An outcome is a value of the redlock.outcome attribute.
 type outcome string
 
 const (
 	succeeded outcome = "ok"
-	held      outcome = "held"      // somebody else has the lock
+	held      outcome = "held"      // contention
 	canceled  outcome = "canceled"  // by the caller
-	expired   outcome = "expired"   // the caller's time to wait was over
+	expired   outcome = "expired"   // the wait limit or deadline passed
 	closed    outcome = "closed"    // the client was closed
-	invalid   outcome = "invalid"   // a name or an option was not acceptable
-	noQuorum  outcome = "no_quorum" // too few masters answered
+	invalid   outcome = "invalid"   // bad name or option
+	noQuorum  outcome = "no_quorum" // too few masters replied
 	lost      outcome = "lost"      // the lease was lost
 	failed    outcome = "failed"    // anything else
 )
 
-// errorOutcomes are the results for errors. If an error matches several, the first one counts.
+// errorOutcomes maps errors to outcomes. The first match wins.
 var errorOutcomes = []struct {
 	err     error
 	outcome outcome
@@ -47,9 +47,9 @@ var errorOutcomes = []struct {
 	{redlock.ErrClosed, closed},
 	{redlock.ErrInvalid, invalid},
 	{context.Canceled, canceled},
-	{redlock.ErrNotFenced, failed}, // whatever the guard says
+	{redlock.ErrNotFenced, failed}, // even if the guard's error matches a later entry
 	{redlock.ErrLeaseLost, lost},
-	{redlock.ErrNoQuorum, noQuorum}, // even if the caller's time was over too
+	{redlock.ErrNoQuorum, noQuorum}, // even if the deadline also passed
 	{redlock.ErrWaitExpired, expired},
 	{context.DeadlineExceeded, expired},
 	{redlock.ErrUndecided, failed},
@@ -68,7 +68,7 @@ func outcomeOf(err error) outcome {
 	return failed
 }
 
-// isFault reports whether somebody should look into it.
+// isFault reports whether the outcome marks a span as failed.
 func (o outcome) isFault() bool {
 	switch o {
 	case noQuorum, lost, invalid, failed:

@@ -15,39 +15,41 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// durationBuckets are the limits of the histograms in seconds, from a round trip to a long wait.
+// durationBuckets are the histogram boundaries in seconds, from one round trip to a long wait.
 var durationBuckets = []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300}
 
-// attrSet has the attributes of a measurement, in the two forms that instruments need.
+// attrSet is an attribute set as reusable options for counters and histograms.
 type attrSet struct {
 	add    []metric.AddOption
 	record []metric.RecordOption
 }
 
-// newAttrSet makes both forms once, for many measurements.
 func newAttrSet(attrs ...attribute.KeyValue) attrSet {
 	set := metric.WithAttributeSet(attribute.NewSet(sanitize(attrs...)...))
 	return attrSet{[]metric.AddOption{set}, []metric.RecordOption{set}}
 }
 
-// increment is what a counter counts until it is over.
+// An increment records an addition to an up-down counter, so that it can be undone with the same attributes.
 type increment struct {
 	counter metric.Int64UpDownCounter
 	attrs   []metric.AddOption
 }
 
-// recorder makes spans and metrics of events. It gets one event at a time.
+// quorumKey identifies the increment for a missing quorum.
+type quorumKey struct{}
+
+// recorder converts events to spans and metrics. Events are delivered serially, so it needs no locking.
 type recorder struct {
 	tracer trace.Tracer
-	labels func(a redlock.Acquisition) []attribute.KeyValue // nil: only our own
+	labels func(a redlock.Acquisition) []attribute.KeyValue // may be nil
 
 	acquireDuration, holdDuration, extendDuration, releaseDuration metric.Float64Histogram
 	activeLeases, nodesDown, quorumMissing                         metric.Int64UpDownCounter
 	nodeAnswers, lostLeases                                        metric.Int64Counter
 
-	increments map[any]increment // by id of a lease, or name of a master that is down; "" if too few of them vote
+	increments map[any]increment // by acquisition ID, node name or quorumKey
 
-	// Attributes that were made before, as making them costs more than everything else:
+	// Building attribute sets dominates the cost of recording, so they are cached.
 	lockAttrCache map[[2]string]attrSet // by primitive and outcome
 	voteAttrCache map[[2]string]attrSet // by node and vote
 }
@@ -55,12 +57,16 @@ type recorder struct {
 func newRecorder(c config) *recorder {
 	m := c.meterProvider.Meter(ScopeName)
 	return &recorder{
-		tracer:          c.tracerProvider.Tracer(ScopeName),
-		labels:          c.labels,
-		acquireDuration: newDurationHistogram(m, "redlock.acquire.duration", "How long it took to acquire a lock, or to fail, including the wait"),
-		holdDuration:    newDurationHistogram(m, "redlock.hold.duration", "How long leases were held until they were released or lost"),
-		extendDuration:  newDurationHistogram(m, "redlock.extend.duration", "How long extensions of leases took"),
-		releaseDuration: newDurationHistogram(m, "redlock.release.duration", "How long releases took"),
+		tracer: c.tracerProvider.Tracer(ScopeName),
+		labels: c.labels,
+		acquireDuration: newDurationHistogram(m, "redlock.acquire.duration",
+			"How long it took to acquire a lock, or to fail, including the wait"),
+		holdDuration: newDurationHistogram(m, "redlock.hold.duration",
+			"How long leases were held until they were released or lost"),
+		extendDuration: newDurationHistogram(m, "redlock.extend.duration",
+			"How long extensions of leases took"),
+		releaseDuration: newDurationHistogram(m, "redlock.release.duration",
+			"How long releases took"),
 		activeLeases: handleError(m.Int64UpDownCounter("redlock.lease.active", metric.WithUnit("{lease}"),
 			metric.WithDescription("Leases that are held"))),
 		nodesDown: handleError(m.Int64UpDownCounter("redlock.node.down", metric.WithUnit("{node}"),
@@ -77,7 +83,7 @@ func newRecorder(c config) *recorder {
 	}
 }
 
-// initSeries begins the time series that alerts watch. An alert notices an increase only if there was a value before.
+// initSeries records a zero for the series that alerts watch, since detecting an increase requires an earlier sample.
 func (r *recorder) initSeries(nodes []string) {
 	ctx := context.Background()
 	for _, n := range nodes {
@@ -88,10 +94,11 @@ func (r *recorder) initSeries(nodes []string) {
 }
 
 func newDurationHistogram(m metric.Meter, name, description string) metric.Float64Histogram {
-	return handleError(m.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description), metric.WithExplicitBucketBoundaries(durationBuckets...)))
+	return handleError(m.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description),
+		metric.WithExplicitBucketBoundaries(durationBuckets...)))
 }
 
-// handleError hands an error to OpenTelemetry. The instrument can still be used, but may do nothing.
+// handleError reports err to the OpenTelemetry error handler. The instrument remains usable but may be a no-op.
 func handleError[I any](instrument I, err error) I {
 	if err != nil {
 		otel.Handle(err)
@@ -100,7 +107,8 @@ func handleError[I any](instrument I, err error) I {
 }
 
 func (r *recorder) observe(ctx context.Context, e redlock.Event) {
-	ctx = trace.ContextWithSpan(ctx, trace.SpanFromContext(ctx)) // to the top of the context, as each span looks for it several times
+	// Move the parent span to the front of the context chain: starting a span looks it up several times.
+	ctx = trace.ContextWithSpan(ctx, trace.SpanFromContext(ctx))
 	switch e := e.(type) {
 	case redlock.AcquireEvent:
 		r.record(ctx, operation{"acquire", r.acquireDuration, e.Acquisition, e.Time.Add(-e.Took), e.Time, e.Votes, e.Err},
@@ -129,14 +137,14 @@ func (r *recorder) observe(ctx context.Context, e redlock.Event) {
 		}
 	case redlock.QuorumEvent:
 		if e.Up {
-			r.decrement(ctx, "")
+			r.decrement(ctx, quorumKey{})
 		} else {
-			r.increment(ctx, "", r.quorumMissing, newAttrSet())
+			r.increment(ctx, quorumKey{}, r.quorumMissing, newAttrSet())
 		}
 	}
 }
 
-// operation is something that took time. It gets a span and a measurement.
+// An operation is a completed phase of an acquisition.
 type operation struct {
 	verb        string
 	histogram   metric.Float64Histogram
@@ -146,7 +154,7 @@ type operation struct {
 	err         error
 }
 
-// record makes a span of the operation, and measures it.
+// record emits the span and metrics for o. The extra attributes apply only to the span.
 func (r *recorder) record(ctx context.Context, o operation, extra ...attribute.KeyValue) {
 	outcome := outcomeOf(o.err)
 	ctx, span := r.tracer.Start(ctx, o.verb+" "+o.acquisition.Primitive, trace.WithTimestamp(o.start))
@@ -161,14 +169,18 @@ func (r *recorder) record(ctx context.Context, o operation, extra ...attribute.K
 			granted++
 		} else if span.IsRecording() {
 			span.AddEvent("vote", trace.WithTimestamp(o.end), trace.WithAttributes(
-				nodeKey.String(validUTF8(v.Node)), voteKey.String(string(v.Vote)), reasonKey.String(validUTF8(voteReason(v)))))
+				nodeKey.String(validUTF8(v.Node)), voteKey.String(string(v.Vote)),
+				reasonKey.String(validUTF8(voteReason(v)))))
 		}
 	}
 	if span.IsRecording() {
 		attrs := make([]attribute.KeyValue, 0, len(extra)+5)
 		span.SetAttributes(append(append(attrs, extra...),
-			acquisitionKey.Int64(o.acquisition.ID), nameKey.String(validUTF8(o.acquisition.Name)), primitiveKey.String(o.acquisition.Primitive),
-			outcomeKey.String(string(outcome)), grantedKey.Int(granted))...)
+			acquisitionKey.Int64(o.acquisition.ID),
+			nameKey.String(validUTF8(o.acquisition.Name)),
+			primitiveKey.String(o.acquisition.Primitive),
+			outcomeKey.String(string(outcome)),
+			grantedKey.Int(granted))...)
 		if outcome.isFault() {
 			span.SetStatus(codes.Error, validUTF8(o.err.Error()))
 			span.SetAttributes(errorKey.String(string(outcome)))
@@ -177,7 +189,7 @@ func (r *recorder) record(ctx context.Context, o operation, extra ...attribute.K
 	span.End(trace.WithTimestamp(o.end))
 }
 
-// voteReason returns why a master did not grant.
+// voteReason returns why a master did not grant a request.
 func voteReason(v redlock.NodeVote) string {
 	if v.Err != nil {
 		return v.Err.Error()
@@ -185,7 +197,7 @@ func voteReason(v redlock.NodeVote) string {
 	return v.Reason
 }
 
-// voteAttrs returns the attributes of a master's voteAttrs.
+// voteAttrs returns the metric attributes for a master's vote.
 func (r *recorder) voteAttrs(v redlock.NodeVote) attrSet {
 	key := [2]string{v.Node, string(v.Vote)}
 	attrs, ok := r.voteAttrCache[key]
@@ -196,7 +208,7 @@ func (r *recorder) voteAttrs(v redlock.NodeVote) attrSet {
 	return attrs
 }
 
-// lockAttrs returns the lockAttrs of a measurement about a lock. If the outcome is "", it is left out.
+// lockAttrs returns the metric attributes for a lock. An empty result is omitted.
 func (r *recorder) lockAttrs(a redlock.Acquisition, result outcome) attrSet {
 	key := [2]string{a.Primitive, string(result)}
 	if attrs, ok := r.lockAttrCache[key]; ok {
@@ -213,7 +225,7 @@ func (r *recorder) lockAttrs(a redlock.Acquisition, result outcome) attrSet {
 	return r.lockAttrCache[key]
 }
 
-// increment counts a state, unless it is counted already.
+// increment adds 1 to counter, unless key is already counted.
 func (r *recorder) increment(ctx context.Context, key any, counter metric.Int64UpDownCounter, attrs attrSet) {
 	if _, counted := r.increments[key]; !counted {
 		r.increments[key] = increment{counter, attrs.add}
@@ -221,7 +233,7 @@ func (r *recorder) increment(ctx context.Context, key any, counter metric.Int64U
 	}
 }
 
-// decrement no longer counts a state, if it was counted.
+// decrement undoes the increment for key, if any.
 func (r *recorder) decrement(ctx context.Context, key any) {
 	if s, counted := r.increments[key]; counted {
 		s.counter.Add(ctx, -1, s.attrs...)
@@ -229,7 +241,7 @@ func (r *recorder) decrement(ctx context.Context, key any) {
 	}
 }
 
-// decrementAll takes back what was counted, as nobody will tell when that ends.
+// decrementAll undoes every increment. It runs on detach, after which no event would do so.
 func (r *recorder) decrementAll() {
 	for key := range r.increments {
 		r.decrement(context.Background(), key)

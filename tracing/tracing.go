@@ -1,12 +1,12 @@
-// Package tracing makes OpenTelemetry spans and metrics of what happens to a client's locks.
+// Package tracing instruments a [redlock.Client] with OpenTelemetry spans and metrics.
 //
 //	client, err := redlock.Open(urls)
 //	…
 //	detach := tracing.Attach(client)
 //	defer detach()
 //
-// If somebody else has the lock, the span is not marked as failed. docs/observability.md lists all names.
-// Invalid UTF-8 in lock names, labels and error texts is replaced with U+FFFD.
+// Contention does not mark a span as failed. Invalid UTF-8 in lock names, labels and error texts is replaced with
+// U+FFFD. See docs/observability.md for all span, metric and attribute names.
 package tracing
 
 import (
@@ -22,10 +22,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// ScopeName is the name of the tracer and of the meter.
+// ScopeName is the instrumentation scope of the tracer and the meter.
 const ScopeName = "github.com/redquorum/locks/tracing"
 
-// Option is a setting of Attach.
+// An Option configures [Attach].
 type Option func(c *config)
 
 type config struct {
@@ -34,7 +34,7 @@ type config struct {
 	labels         func(a redlock.Acquisition) []attribute.KeyValue
 }
 
-// WithTracerProvider sets where spans go. Default: the global provider.
+// WithTracerProvider sets the tracer provider. The default is the global provider. A nil p is ignored.
 func WithTracerProvider(p trace.TracerProvider) Option {
 	return func(c *config) {
 		if p != nil {
@@ -43,7 +43,7 @@ func WithTracerProvider(p trace.TracerProvider) Option {
 	}
 }
 
-// WithMeterProvider sets where metrics go. Default: the global provider.
+// WithMeterProvider sets the meter provider. The default is the global provider. A nil p is ignored.
 func WithMeterProvider(p metric.MeterProvider) Option {
 	return func(c *config) {
 		if p != nil {
@@ -52,16 +52,17 @@ func WithMeterProvider(p metric.MeterProvider) Option {
 	}
 }
 
-// WithLabels adds attributes to the metrics of locks, such as the job that a name belongs to. They must have few
-// values, as each combination is a time series of its own. Names of locks are in the spans, but by default not in the
-// metrics.
+// WithLabels adds the attributes that f returns to lock metrics, for example the job a lock belongs to. Keep their
+// cardinality low: each combination is a separate time series. By default, lock names appear only in spans.
 func WithLabels(f func(a redlock.Acquisition) []attribute.KeyValue) Option {
 	return func(c *config) { c.labels = f }
 }
 
-// Attach makes spans and metrics of everything that the client does from now on, until you call detach. The parent of a
-// span is the span in the context that you acquired the lock with. Each span is made when it ends, so your calls do not
-// wait for it. Close the client, or call detach, before you shut down the providers.
+// Attach records spans and metrics for client until detach is called. Each span is a child of the span in the context
+// that acquired the lock. Spans are created asynchronously once their operation has ended, so lock calls do not wait
+// for them.
+//
+// Close the client or call detach before shutting down the providers. detach is idempotent and safe for concurrent use.
 func Attach(client *redlock.Client, opts ...Option) (detach func()) {
 	c := config{tracerProvider: otel.GetTracerProvider(), meterProvider: otel.GetMeterProvider()}
 	for _, o := range opts {
@@ -76,8 +77,8 @@ func Attach(client *redlock.Client, opts ...Option) (detach func()) {
 	})
 }
 
-// captureContext returns what a span needs from the caller's context. When the span is made, this context may belong to another
-// request.
+// captureContext pins the caller's span and baggage. By the time an event is recorded, a web framework may have reused
+// ctx for another request.
 func captureContext(ctx context.Context) context.Context {
 	return trace.ContextWithSpan(baggage.ContextWithBaggage(ctx, baggage.FromContext(ctx)), trace.SpanFromContext(ctx))
 }

@@ -1,11 +1,10 @@
-// Package httpguard checks fencing tokens on an HTTP server, if your storage is behind one.
+// Package httpguard checks fencing tokens for storage behind an HTTP server.
 //
-// The holder of a lock sends its token in a header: see SetToken. On the server, Middleware refuses requests with old
-// tokens.
+// The lock holder attaches its token with [SetToken], and [Middleware] rejects requests whose token is stale.
 //
-// The check and your handler are two steps, and a newer request may come between them. If that matters, let the handler
-// check the token again when it writes, in one step. Token returns it, and fencing.SQLGuard.Tx or package redisguard
-// does both.
+// The check and the handler are not atomic: a newer request may run between them. Where that matters, the handler
+// should check [Token] again as part of its write, with [fencing.SQLGuard.Tx] or
+// [github.com/redquorum/locks/fencing/redisguard].
 package httpguard
 
 import (
@@ -17,16 +16,16 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// Header is the request header with the token, in decimal digits.
+// Header is the request header that carries the token, in decimal.
 const Header = "Fencing-Token"
 
-// SetToken adds the token of your lease to a request.
+// SetToken sets the [Header] of r to t, replacing any existing value.
 func SetToken(r *http.Request, t fencing.Token) {
 	r.Header.Set(Header, strconv.FormatInt(int64(t), 10))
 }
 
-// Token returns the token of a request. It returns an error if there is not exactly one header, or if its value is not
-// a positive int64.
+// Token returns the fencing token of r. It returns an error unless r has exactly one [Header] whose value is a positive
+// int64.
 func Token(r *http.Request) (fencing.Token, error) {
 	values := r.Header.Values(Header)
 	if len(values) != 1 {
@@ -39,18 +38,15 @@ func Token(r *http.Request) (fencing.Token, error) {
 	return fencing.Token(n), nil
 }
 
-// Middleware lets a request through if guard accepts its token. Your function name returns the name to check: that of
-// the lock, or of what the request writes. If it uses Request.PathValue, put the middleware inside of the
-// http.ServeMux.
+// Middleware returns middleware that serves a request only if guard accepts its token. The check uses the request's
+// context and the name that name returns, typically that of the lock or of the resource being written. If name calls
+// [http.Request.PathValue], install the middleware inside the [http.ServeMux].
 //
-// Other requests are answered with a line of text and
+// A rejected request receives a line of plain text and one of these statuses:
 //
-//   - 400 Bad Request if the token is missing or malformed,
-//   - 412 Precondition Failed if a higher token was seen. The sender's lease is over, and trying again cannot help.
-//   - 503 Service Unavailable if the guard could not decide. The sender is not told why. To log the reason, wrap the
-//     guard.
-//
-// The guard gets the context of the request.
+//   - 400 Bad Request if the token is missing or malformed.
+//   - 412 Precondition Failed if the token is stale. Retrying cannot help.
+//   - 503 Service Unavailable if the check failed. The cause is not disclosed; wrap the guard to log it.
 func Middleware(guard fencing.Guard, name func(*http.Request) string) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,25 +1,23 @@
--- Accepts a fencing token unless a higher one was seen, and writes the value that comes with it. Safe to repeat.
+-- Records a fencing token unless a higher one is stored, and optionally writes a value with it. Idempotent.
 --
--- KEYS[1]  the highest token that was accepted
--- KEYS[2]  where the value goes; left out where there is none
--- ARGV[1]  the token, in decimal digits
--- ARGV[2]  the value
---
--- Returns the highest token. If that is ARGV[1] it was accepted; if not, nothing has changed.
+-- Returns the highest token. If that is not the given token, nothing was written.
 
-local token = ARGV[1]
-local seen = redis.call('GET', KEYS[1])
+local token_key = KEYS[1] -- stores the highest accepted token
+local value_key = KEYS[2] -- nil for a check without a write
+local token = ARGV[1] -- in decimal
+local value = ARGV[2]
 
--- Numbers are exact below 2^53 only, so tokens are compared as text: first by length, then by digits.
-local function rises()
-  return #seen < #token or #seen == #token and seen <= token
+-- Lua numbers are exact only below 2^53, so tokens are compared as strings: by length, then by digits.
+local function at_most(a, b)
+  return #a < #b or #a == #b and a <= b
 end
 
-if seen and not (seen:find('^%d+$') and rises()) then
-  return seen
+local highest = redis.call('GET', token_key)
+if highest and not (highest:find('^%d+$') and at_most(highest, token)) then
+  return highest
 end
-redis.call('SET', KEYS[1], token)
-if KEYS[2] then
-  redis.call('SET', KEYS[2], ARGV[2])
+redis.call('SET', token_key, token)
+if value_key then
+  redis.call('SET', value_key, value)
 end
 return token

@@ -1,24 +1,24 @@
-// Package redisguard keeps values in Redis, and refuses writes with old fencing tokens.
+// Package redisguard stores values in Redis and rejects writes with stale fencing tokens.
 //
-// [Guard.SetUnder] checks the token under the name of the lock and writes the value in one script, so no newer holder
-// can come between the two. Any Redis will do, not only the masters of your locks.
+// [Guard.SetUnder] checks the token and writes the value atomically, in one script. The server need not be one of the
+// lock masters.
 //
-// # Where the tokens are
+// # Token keys
 //
-// The token of the name report is in {report}:fencing:report, in the same cluster slot as the key report. If the name
-// has a hash tag, that one is used. A name such as a}b cannot stand between braces, so a number takes its place.
+// The token for the name "report" is stored at "{report}:fencing:report", in the same cluster slot as the key "report".
+// A name with a hash tag keeps that tag. For a name that cannot be a tag, such as "a}b", a number with the same slot is
+// used.
 //
-// Tokens never expire: without its token, an old holder could write a key again. One small key therefore remains for
-// each name passed to Check or SetUnder and each key passed to Set. You can delete it once no earlier holder can still
-// be alive, not even a paused one.
+// Tokens never expire, since a missing token would admit a stale write. One small key therefore remains for each name
+// passed to [Guard.Check] or [Guard.SetUnder] and each key passed to [Guard.Set]. It may be deleted once no earlier
+// holder, even a paused one, can still be alive.
 //
-// # What to avoid
+// # Limitations
 //
-// A plain SET, DEL or EXPIRE of the value is not checked. It does not change the token either.
+// A plain SET, DEL or EXPIRE of the value bypasses the check and leaves the token unchanged.
 //
-// If the key with the token is lost, the next writer is accepted, whoever it is. This happens by DEL, FLUSHALL,
-// eviction by an allkeys policy, a restart without persistence, and a failover to a replica that has missed the last
-// write.
+// If the token key is lost, the next write is accepted regardless of its token. Causes include DEL, FLUSHALL, eviction
+// under an allkeys policy, a restart without persistence, and failover to a lagging replica.
 package redisguard
 
 import (
@@ -39,43 +39,44 @@ var guardSource string
 
 var guardScript = redis.NewScript(guardSource)
 
-// tokenInfix is between the hash tag and the key in the name of a token's key.
+// tokenInfix separates the hash tag from the name in a token key.
 const tokenInfix = ":fencing:"
 
-// Guard is a fencing.Guard that keeps its tokens in Redis. It is safe for concurrent use, by any number of processes.
+// Guard is a [fencing.Guard] that stores tokens in Redis. It is safe for concurrent use by any number of goroutines and
+// processes.
 type Guard struct {
 	client redis.Scripter
 }
 
 var _ fencing.Guard = (*Guard)(nil)
 
-// New returns a guard that uses c: a *redis.Client, a *redis.ClusterClient or anything else that runs scripts on a
-// master. It does no I/O. c stays yours, and its time limits apply. A call stops at the end of its context only if you
-// set redis.Options.ContextTimeoutEnabled.
+// New returns a guard backed by c, which must run scripts on a master, as [redis.Client] and [redis.ClusterClient] do.
+// New does no I/O and does not take ownership of c. The timeouts of c apply; context deadlines interrupt a command only
+// if ContextTimeoutEnabled is set in its [redis.Options].
 func New(c redis.Scripter) *Guard {
 	return &Guard{client: c}
 }
 
-// Set is [Guard.SetUnder] with key as the name. Prefer SetUnder unless the lock is named like the key: Set does not see
-// the token that redlock.WithFence records under another name, and accepts a stale write until the next holder has
-// written the same key.
+// Set is [Guard.SetUnder] with key as the name. Prefer SetUnder unless the lock and the key have the same name: Set
+// does not see the token that [github.com/redquorum/locks/redlock.WithFence] records under another name, and accepts a
+// stale write until the next holder has written the same key.
 func (g *Guard) Set(ctx context.Context, key string, value any, t fencing.Token) error {
 	return g.SetUnder(ctx, key, key, value, t)
 }
 
-// SetUnder sets key to value, like SET without options, unless a higher token was accepted for name, the name of the
-// lock. Always write a key under the same name. value can be anything that go-redis accepts: a string, a []byte, a
-// number, an encoding.BinaryMarshaler.
+// SetUnder sets key to value, like SET without options, unless a higher token was accepted for the lock name. A key
+// must always be written under the same name. The value may be of any type that go-redis accepts, such as a string, a
+// []byte, a number or an [encoding.BinaryMarshaler].
 //
-// With a *redis.ClusterClient or *redis.Ring, name and key must share a hash tag, as "stock" and "{stock}:count" do.
+// With a [redis.ClusterClient] or [redis.Ring], name and key must share a hash tag, as "stock" and "{stock}:count" do.
 // Otherwise nothing is written and the error matches [fencing.ErrInvalid].
 //
-// The error matches fencing.ErrStale if a higher token was seen. Then nothing was written. It matches ctx.Err() if ctx
-// had ended before. With any other error the value may have been written, as the answer may have been lost. Then the
-// same holder may write again.
+// If a higher token was seen, nothing is written and the error matches [fencing.ErrStale]. If ctx was already done, the
+// error matches ctx.Err(). After any other error the write may have taken effect, and the same holder may retry it.
 func (g *Guard) SetUnder(ctx context.Context, name, key string, value any, t fencing.Token) error {
-	if tag, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(tag, "{") && strings.HasPrefix(rest, tokenInfix) {
-		return fmt.Errorf("redisguard: the key %q could be the token of another key: choose one that does not begin with a hash tag followed by %q", key, tokenInfix)
+	if isTokenKey(key) {
+		return fmt.Errorf("redisguard: the key %q could be the token of another key: "+
+			"choose one that does not begin with a hash tag followed by %q", key, tokenInfix)
 	}
 	switch g.client.(type) {
 	case *redis.ClusterClient, *redis.Ring: // a ring would silently write the value to the token's shard
@@ -86,8 +87,8 @@ func (g *Guard) SetUnder(ctx context.Context, name, key string, value any, t fen
 	return g.runScript(ctx, name, t, []string{tokenKey(name), key}, int64(t), value)
 }
 
-// Check accepts t unless a higher token was accepted for name: see fencing.Guard. A name has the same token as the key
-// of that name in Set.
+// Check implements [fencing.Guard]. It uses the same stored token as [Guard.SetUnder] with that name and [Guard.Set]
+// with that key.
 func (g *Guard) Check(ctx context.Context, name string, t fencing.Token) error {
 	return g.runScript(ctx, name, t, []string{tokenKey(name)}, int64(t))
 }
@@ -114,12 +115,18 @@ func (g *Guard) runScript(ctx context.Context, name string, t fencing.Token, key
 	}
 }
 
-// tokenKey is the key with the token, in the same hash slot as key.
-func tokenKey(key string) string {
-	return "{" + hashslot.Tag(key) + "}" + tokenInfix + key
+// tokenKey returns the key that stores the token for name, in the same hash slot as name.
+func tokenKey(name string) string {
+	return "{" + hashslot.Tag(name) + "}" + tokenInfix + name
 }
 
-// uncheckedError is the error if there was no usable answer. The script may have run.
+// isTokenKey reports whether key has the form that tokenKey produces.
+func isTokenKey(key string) bool {
+	tag, rest, ok := strings.Cut(key, "}")
+	return ok && strings.HasPrefix(tag, "{") && strings.HasPrefix(rest, tokenInfix)
+}
+
+// uncheckedError reports that there was no usable reply. The script may still have run.
 func uncheckedError(name string, t fencing.Token, err error) error {
 	return fmt.Errorf("redisguard: %q: token %d: %w", name, t, err)
 }

@@ -1,4 +1,4 @@
-// Package fencingtest checks that a fencing.Guard does what the interface promises.
+// Package fencingtest is a conformance suite for implementations of [fencing.Guard].
 package fencingtest
 
 import (
@@ -13,23 +13,23 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// GuardFunc is a function that serves as a guard.
+// GuardFunc adapts a function to [fencing.Guard].
 type GuardFunc func(ctx context.Context, name string, t fencing.Token) error
 
-// Check calls the function.
+// Check calls f.
 func (f GuardFunc) Check(ctx context.Context, name string, t fencing.Token) error {
 	return f(ctx, name, t)
 }
 
-type verdict int
+type verdict string
 
 const (
-	accepted verdict = iota
-	stale
-	invalidToken
+	accepted     verdict = "accepted"
+	stale        verdict = "stale"
+	invalidToken verdict = "invalid"
 )
 
-// verdictOf says which of the three possible answers a guard has given. If it is none of them, the test fails.
+// verdictOf classifies the result of a check. It fails the test on an unexpected error.
 func verdictOf(tb testing.TB, err error) verdict {
 	tb.Helper()
 	switch {
@@ -41,7 +41,7 @@ func verdictOf(tb testing.TB, err error) verdict {
 		return invalidToken
 	default:
 		tb.Fatalf("unexpected error: %v", err)
-		return 0
+		return ""
 	}
 }
 
@@ -53,35 +53,35 @@ type step struct {
 }
 
 var sequences = map[string][]step{
-	"the first token of a name is accepted, however low": {
+	"first token": {
 		{"a", 1, accepted},
 	},
-	"a higher token is accepted, a lower one refused for good": {
+	"higher and lower tokens": {
 		{"a", 33, accepted},
 		{"a", 34, accepted},
 		{"a", 33, stale},
 		{"a", 33, stale},
 		{"a", 35, accepted},
 	},
-	"a holder may check its own token again": {
+	"repeated token": {
 		{"a", 7, accepted},
 		{"a", 7, accepted},
 		{"a", 6, stale},
 		{"a", 7, accepted},
 	},
-	"a refused token is not remembered": {
+	"stale token is not recorded": {
 		{"a", 5, accepted},
 		{"a", 4, stale},
 		{"a", 5, accepted},
 	},
-	"tokens are compared as numbers, not as text": {
+	"numeric comparison": {
 		{"a", 9, accepted},
 		{"a", 10, accepted},
 		{"a", 9, stale},
 		{"a", 100, accepted},
 		{"a", 99, stale},
 	},
-	"each name has tokens of its own": {
+	"independent names": {
 		{"a", 100, accepted},
 		{"b", 1, accepted},
 		{"", 2, accepted},
@@ -89,7 +89,7 @@ var sequences = map[string][]step{
 		{"b", 2, accepted},
 		{"", 1, stale},
 	},
-	"names that look alike are different": {
+	"similar names": {
 		{"a", 9, accepted},
 		{"A", 8, accepted},
 		{"a ", 7, accepted},
@@ -102,7 +102,7 @@ var sequences = map[string][]step{
 		{strings.Repeat("a", 1000), 1, accepted},
 		{"a", 8, stale},
 	},
-	"what is not positive is no token, and not stale": {
+	"non-positive tokens": {
 		{"a", 0, invalidToken},
 		{"a", -1, invalidToken},
 		{"a", math.MinInt64, invalidToken},
@@ -110,7 +110,7 @@ var sequences = map[string][]step{
 		{"a", 0, invalidToken},
 		{"a", -1, invalidToken},
 	},
-	"the greatest numbers are told apart": {
+	"largest tokens": {
 		{"a", math.MaxInt64 - 1, accepted},
 		{"a", math.MaxInt64, accepted},
 		{"a", math.MaxInt64, accepted},
@@ -118,7 +118,8 @@ var sequences = map[string][]step{
 	},
 }
 
-// Run tests a kind of guard. newGuard returns a guard that has seen no token yet, and that lives until the test ends.
+// Run runs the conformance suite in parallel subtests. newGuard must return an empty guard that remains usable until
+// its test ends.
 func Run(t *testing.T, newGuard func(t *testing.T) fencing.Guard) {
 	for name, steps := range sequences {
 		t.Run(name, func(t *testing.T) {
@@ -126,16 +127,16 @@ func Run(t *testing.T, newGuard func(t *testing.T) fencing.Guard) {
 			guard := newGuard(t)
 			for i, s := range steps {
 				if got := verdictOf(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
-					t.Errorf("step %d: Check(%.20q, %d): verdict %d, want %d", i, s.name, s.token, got, s.want)
+					t.Errorf("step %d: Check(%.20q, %d): %s, want %s", i, s.name, s.token, got, s.want)
 				}
 			}
 		})
 	}
 	for name, test := range map[string]func(t *testing.T, guard fencing.Guard){
-		"errors tell what was seen":                            testErrorText,
-		"a check whose context ended decides nothing":          testDoneContext,
-		"the highest of many concurrent checks is what counts": testConcurrentChecks,
-		"tokens out of order":                                  testRandomOrder,
+		"error text":          testErrorText,
+		"done context":        testDoneContext,
+		"concurrent checks":   testConcurrentChecks,
+		"tokens out of order": testRandomOrder,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -160,7 +161,7 @@ func testErrorText(t *testing.T, guard fencing.Guard) {
 	}
 }
 
-// The guard must not say that the token is stale, and must not remember it.
+// A check with a done context must neither report the token as stale nor record it.
 func testDoneContext(t *testing.T, guard fencing.Guard) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -219,8 +220,8 @@ func testRandomOrder(t *testing.T, guard fencing.Guard) {
 	Compare(t, guard, data)
 }
 
-// Compare runs a sequence of checks, and compares the results with a model that remembers everything. Each check takes
-// two bytes of data: a name and a token.
+// Compare runs the checks encoded in data against an empty guard and a reference model, and fails the test if they
+// disagree. Each check takes two bytes: a name and a token.
 func Compare(t *testing.T, guard fencing.Guard, data []byte) {
 	t.Helper()
 	var history []step
@@ -228,13 +229,13 @@ func Compare(t *testing.T, guard fencing.Guard, data []byte) {
 		s := step{name: string(rune('a' + data[i]%4)), token: fencing.Token(int8(data[i+1]))}
 		s.want = modelVerdict(history, s.name, s.token)
 		if got := verdictOf(t, guard.Check(t.Context(), s.name, s.token)); got != s.want {
-			t.Fatalf("after %v: Check(%q, %d): verdict %d, want %d", history, s.name, s.token, got, s.want)
+			t.Fatalf("after %v: Check(%q, %d): %s, want %s", history, s.name, s.token, got, s.want)
 		}
 		history = append(history, s)
 	}
 }
 
-// modelVerdict decides like a guard, in the simplest way: it looks at all that was accepted before.
+// modelVerdict derives the expected verdict from the full history of checks.
 func modelVerdict(history []step, name string, token fencing.Token) verdict {
 	if token <= 0 {
 		return invalidToken

@@ -1,4 +1,4 @@
-// Package hashslot knows in which slot a Redis Cluster puts a key, and how to name other keys for the same slot.
+// Package hashslot computes Redis Cluster hash slots, and hash tags that place related keys in the same slot.
 package hashslot
 
 import (
@@ -6,15 +6,13 @@ import (
 	"strings"
 )
 
-// numSlots is the number of hash slots of a cluster.
 const numSlots = 16384
 
-// Of returns the slot of key: CRC16 of its hashed part, modulo 16384.
+// Of returns the hash slot of key.
 func Of(key string) uint16 { return crc16([]byte(hashedPart(key))) % numSlots }
 
-// Tag returns a hash tag for the slot of key: every key that begins with {Tag(key)} is in the same slot. This is the
-// key's own tag, or the whole key if it has none. If that is empty or contains a closing brace, it cannot stand between
-// braces. Then the tag is the smallest number that gives the same slot.
+// Tag returns a hash tag that maps to the slot of key: the key's own tag, or the whole key if it has none. If that is
+// not a valid tag, because it is empty or contains a closing brace, Tag returns the smallest number with the same slot.
 func Tag(key string) string {
 	tag := hashedPart(key)
 	if tag != "" && !strings.Contains(tag, "}") {
@@ -29,9 +27,8 @@ func Tag(key string) string {
 	}
 }
 
-// hashedPart returns the part of key that Redis Cluster hashes. This is the text between the first opening brace and the
-// next closing brace. If there is none, or it is empty, it is the whole key ("Hash tags" in the Redis Cluster
-// specification).
+// hashedPart returns the text between the first opening brace and the next closing brace, or the whole key if that text
+// is missing or empty. See "Hash tags" in the Redis Cluster specification.
 func hashedPart(key string) string {
 	if _, rest, ok := strings.Cut(key, "{"); ok {
 		if tag, _, ok := strings.Cut(rest, "}"); ok && tag != "" {
@@ -49,7 +46,7 @@ func crc16(data []byte) (crc uint16) {
 	return crc
 }
 
-// crcTable has the CRC16 of every single byte.
+// crcTable holds the CRC16 of each byte value.
 var crcTable = func() (table [256]uint16) {
 	for i := range table {
 		crc := uint16(i) << 8

@@ -1,28 +1,28 @@
-// Package cronlock runs a scheduled job on one host only, although every host of a fleet has it in its schedule.
+// Package cronlock runs a job on one host even though every host schedules it.
 //
 // With github.com/go-co-op/gocron/v2:
 //
 //	locker := cronlock.NewLocker[gocron.Lock](client, redlock.WithMinHold(time.Minute))
 //	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
-// The lock has the name of the job. By default gocron names a job after its function. If you make several jobs from one
-// function, for example in a loop, they share one lock and skip each other. So give each its own name with
-// gocron.WithName, the same on every host.
+// The lock is named after the job, and gocron names a job after its function by default. Jobs created from one
+// function, for example in a loop, therefore share a lock and skip each other. Use gocron.WithName to give each a
+// distinct name that is the same on every host.
 //
 // With github.com/robfig/cron/v3:
 //
 //	once := cronlock.SkipIfHeld[cron.Job](client.Mutex("report", redlock.WithMinHold(time.Minute)), report)
 //	c.AddJob("0 3 * * *", cron.NewChain(once).Then(job))
 //
-// Short jobs need redlock.WithMinHold. Otherwise a host whose clock is a little behind runs the job again. The minimum
-// should be longer than the difference between the clocks, and shorter than the time between two runs.
+// Short jobs need [redlock.WithMinHold], or a host whose clock lags runs the job again. The minimum hold should be
+// longer than the clock skew and shorter than the time between runs.
 //
 // Interval jobs (gocron.DurationJob, "@every" in cron) count from the start of each process. The hosts fire at
 // different times, so each finds the lock free and runs the job. Use a cron expression, which fires everywhere at once,
-// or set redlock.WithMinHold to just under the interval; runs are then at least that far apart across all hosts.
+// or set [redlock.WithMinHold] to just under the interval; runs are then at least that far apart across all hosts.
 //
-// Neither library tells a job that its lock was lost. If a job must know, let it call redlock.TryDo itself, and watch
-// the context.
+// Neither scheduler notifies a job that its lease was lost. A job that needs to know should call [redlock.TryDo] itself
+// and watch the context.
 package cronlock
 
 import (
@@ -37,26 +37,27 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// unlocker is gocron.Lock.
+// unlocker mirrors gocron.Lock, which avoids a dependency on gocron.
 type unlocker interface {
 	Unlock(ctx context.Context) error
 }
 
-// Locker is a gocron.Locker if L is gocron.Lock. While a job runs, it holds a lock with the job's name.
+// Locker implements gocron.Locker when L is gocron.Lock. It holds a mutex named after the job while the job runs. It is
+// safe for concurrent use and must be created with [NewLocker].
 type Locker[L unlocker] struct {
-	// Wait makes a job wait while it runs on another host, and then run here too. Default: it is skipped here. Do not
-	// change this when the scheduler runs.
+	// Wait delays a job that is running on another host instead of skipping it. It must not be changed after the
+	// scheduler has started.
 	Wait bool
 
 	client *redlock.Client
 	opts   []redlock.Option
 
 	mu       sync.Mutex
-	lastJob  map[string]context.Context // for each function, the job that asked last
+	lastJob  map[string]context.Context // most recent caller, by function name
 	warnOnce sync.Once
 }
 
-// NewLocker returns a Locker that uses locks of the client with these options. Their leases extend themselves.
+// NewLocker returns a [Locker] whose mutexes use client and opts. Leases are renewed automatically by default.
 func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Locker[L] {
 	return &Locker[L]{
 		client:  client,
@@ -65,11 +66,11 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 	}
 }
 
-// Lock is called by gocron before a job runs. If it returns an error, gocron skips the run. The error is that of
-// redlock.Mutex.TryAcquire, or of Acquire if Wait is set.
+// Lock acquires the mutex named key. gocron calls it before each run and skips the run on error. The errors are those
+// of [redlock.Mutex.TryAcquire], or of [redlock.Mutex.Acquire] if l.Wait is set.
 //
-// If several jobs share the lock because they have the same function, the error says so. gocron shows errors only to a
-// listener, so the first such error is also logged by slog.Default.
+// If jobs contend because they are named after the same function, the error says so. Since gocron reports errors only
+// to listeners, the first such error is also logged to [slog.Default].
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	if _, ok := any(leaseUnlocker{}).(L); !ok {
 		return lock, fmt.Errorf("cronlock: a Locker of %T does not work: write NewLocker[gocron.Lock]", lock)
@@ -82,40 +83,42 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	collides := l.detectNameCollision(ctx, key)
 	lease, err := acquire(ctx)
 	if collides && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
-		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, so they share one lock and skip each other; "+
-			"give each its own name with gocron.WithName: %w", key, err)
+		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, "+
+			"so they share one lock and skip each other; give each its own name with gocron.WithName: %w", key, err)
 		l.warnOnce.Do(func() { slog.Warn(err.Error()) })
 	}
 	if err != nil {
 		return lock, err
 	}
-	lock, _ = any(leaseUnlocker{lease}).(L) // as above
+	lock, _ = any(leaseUnlocker{lease}).(L) // checked on entry
 	return lock, nil
 }
 
-// detectNameCollision reports whether another job of the scheduler is named after the same function. Jobs with any other common name
-// may share a lock on purpose. gocron gives each job its own context, which ends when the job is removed.
+// detectNameCollision records that job uses name, and reports whether another live job is named after the same
+// function. Other names may be shared deliberately. Jobs are identified by their contexts: gocron gives each its own
+// and cancels it when the job is removed.
 func (l *Locker[L]) detectNameCollision(job context.Context, name string) bool {
-	if !strings.Contains(name, ".") { // between package and function
+	if !strings.Contains(name, ".") { // function names are package-qualified
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.lastJob, func(_ string, other context.Context) bool { return other.Err() != nil })
 	last, ok := l.lastJob[name]
-	l.lastJob[name] = job //nolint:fatcontext // none is nested in another
+	l.lastJob[name] = job //nolint:fatcontext // stored, not derived
 	return ok && last.Done() != job.Done()
 }
 
-// leaseUnlocker is a lease as gocron wants it.
+// leaseUnlocker adapts a lease to gocron.Lock.
 type leaseUnlocker struct{ lease *redlock.Lease }
 
-// Unlock releases the lock, even if ctx has ended.
+// Unlock releases the lock, even if ctx is done.
 func (h leaseUnlocker) Unlock(ctx context.Context) error { return h.lease.Release(ctx) }
 
-// SkipIfHeld returns a cron.JobWrapper for robfig/cron if J is cron.Job. The job runs under the lock. If somebody else
-// holds the lock, the run is skipped. report gets all other errors: the job could not run, or its lock was lost. It may
-// be nil.
+// SkipIfHeld returns a cron.JobWrapper for robfig/cron that runs the job under l, or skips the run if l is held. If
+// report is not nil, it receives all other errors, such as an outage or a lost lease.
+//
+// J must be cron.Job or an equivalent interface; otherwise the wrapper panics.
 func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
 	return newWrapper[J](report, func(fn func(ctx context.Context) error) error {
 		_, err := redlock.TryDo(context.Background(), l, fn)
@@ -123,17 +126,22 @@ func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) 
 	})
 }
 
-// DelayIfHeld is SkipIfHeld, but it waits while somebody else holds the lock, up to the lock's redlock.WithWait. So the
-// job runs on every host, one after the other.
+// DelayIfHeld is like [SkipIfHeld] but waits for the lock, up to its [redlock.WithWait] limit. The job runs on every
+// host, one at a time.
 func DelayIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
-	return newWrapper[J](report, func(fn func(ctx context.Context) error) error { return redlock.Do(context.Background(), l, fn) })
+	return newWrapper[J](report, func(fn func(ctx context.Context) error) error {
+		return redlock.Do(context.Background(), l, fn)
+	})
 }
 
-// newWrapper returns a wrapper that runs jobs with do.
-func newWrapper[J interface{ Run() }](report func(err error), do func(fn func(ctx context.Context) error) error) func(J) J {
+// A runFunc calls fn under a lock.
+type runFunc func(fn func(ctx context.Context) error) error
+
+// newWrapper returns a job wrapper that runs jobs through run.
+func newWrapper[J interface{ Run() }](report func(err error), run runFunc) func(J) J {
 	return func(j J) J {
 		locked := any(funcJob(func() {
-			err := do(func(context.Context) error {
+			err := run(func(context.Context) error {
 				j.Run()
 				return nil
 			})
@@ -141,11 +149,12 @@ func newWrapper[J interface{ Run() }](report func(err error), do func(fn func(ct
 				report(err)
 			}
 		}))
-		return locked.(J) //nolint:errcheck // it is cron.Job; anything else must fail here, and not run without a lock
+		return locked.(J) //nolint:errcheck // a wrong J must fail rather than run the job unlocked
 	}
 }
 
+// funcJob adapts a function to cron.Job.
 type funcJob func()
 
-// Run runs the job.
+// Run calls j.
 func (j funcJob) Run() { j() }

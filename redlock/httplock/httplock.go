@@ -24,44 +24,44 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Option is a setting of Middleware.
+// An Option configures [Middleware].
 type Option func(c *config)
 
 type config struct {
 	heldStatus   int
-	wait         time.Duration // for a lock that is held; negative: no limit of ours
-	logger       *slog.Logger  // nil: slog.Default()
+	wait         time.Duration // limit on waiting for a held lock; negative means none
+	logger       *slog.Logger  // nil means slog.Default()
 	writeRefusal func(w http.ResponseWriter, r *http.Request, status int, err error)
 }
 
-// WithStatus sets the status for a request whose lock somebody else holds, such as 423 Locked. Default: 409 Conflict.
+// WithStatus sets the response status for a request whose lock is held, such as 423 Locked. The default is 409
+// Conflict.
 func WithStatus(code int) Option { return func(c *config) { c.heldStatus = code } }
 
-// WithWait sets how long a request waits if somebody else holds the lock. 0 means that it does not wait. Default: 100
-// ms. When a client gets its answer, the lock is still taken for a moment. Without the wait, its next request could be
-// refused.
+// WithWait sets how long a request waits for a held lock. If d <= 0, it does not wait. The default is 100 ms, because a
+// response can reach the client just before the lock is released, and its next request would otherwise be refused.
 func WithWait(d time.Duration) Option { return func(c *config) { c.wait = max(0, d) } }
 
-// WithWaiting lets requests wait for the lock until their context ends, or redlock.WithWait of the lock is reached.
-// Default: see WithWait.
+// WithWaiting removes the limit of [WithWait]: a request waits until its context is done or the lock's own
+// [redlock.WithWait] limit expires. If both WithWait and WithWaiting are given, the last one applies.
 func WithWaiting() Option { return func(c *config) { c.wait = -1 } }
 
-// WithLogger sets the logger that is told why a request got 500 or 503. Default, also for nil: slog.Default().
+// WithLogger sets the logger for the causes of 500 and 503 responses. If l is nil or unset, [slog.Default] is used.
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l } }
 
-// WithRefusal sets who answers the requests that are not served, for example to send JSON. write gets the status and
-// the reason. Do not send the reason to the client. Retry-After is already set if trying again can help. Default, also
-// for nil: a line of text.
+// WithRefusal sets the function that responds to refused requests, for example with JSON. It receives the status and
+// the cause, which should not be disclosed to the client. Retry-After is already set if retrying can help. If write is
+// nil or unset, the response is a line of plain text.
 func WithRefusal(write func(w http.ResponseWriter, r *http.Request, status int, err error)) Option {
 	return func(c *config) { c.writeRefusal = write }
 }
 
-// Name joins the parts of a lock's name, as in Name("order:", r.PathValue("id")). If a part is empty, the name is empty
-// too, and Middleware answers with 500. Without this, all orders would share one lock if the router does not set the
-// id.
+// Name concatenates the parts of a lock name, as in Name("order:", r.PathValue("id")). If any part is empty, it returns
+// "", for which [Middleware] responds with 500. This keeps all orders from sharing one lock when the router does not
+// set the value.
 //
-// Request.PathValue works inside of http.ServeMux, and with chi's Router.With, but not with its Use. With gin and echo,
-// call Request.SetPathValue first: see examples/routers.
+// [http.Request.PathValue] works inside [http.ServeMux] and with chi's Router.With, but not Router.Use. With gin and
+// echo, call [http.Request.SetPathValue] first; see examples/routers.
 func Name(parts ...string) string {
 	if slices.Contains(parts, "") {
 		return ""
@@ -69,25 +69,24 @@ func Name(parts ...string) string {
 	return strings.Join(parts, "")
 }
 
-// Middleware serves a request while it holds a lock. Your function lock returns that lock, or nil if the request needs
-// none. Use Name for the lock's name. The lease extends itself, and the lock is released when the handler returns or
-// panics.
+// Middleware returns middleware that serves each request while holding the lock that lock returns for it, or without
+// one if lock returns nil. Build lock names with [Name]. The lease is renewed automatically and released when the
+// handler returns or panics. [redlock.FromContext] gives the handler the lease and its fencing token.
 //
-// If the lock is lost, the handler's context ends with a cause that matches redlock.ErrLeaseLost. Then the handler must
-// stop and answer with an error, as somebody else may get the lock. redlock.FromContext returns the lease, and with it
-// the fencing token.
+// If the lease is lost, the request context is canceled with a cause that matches [redlock.ErrLeaseLost]. The handler
+// must then stop and respond with an error, since another request may acquire the lock.
 //
-// A request that does not get the lock is answered with
+// A request that does not acquire the lock receives one of these statuses:
 //
-//   - 409 Conflict if somebody else holds the lock, after a short wait: see WithStatus, WithWait and WithWaiting,
-//   - 503 Service Unavailable if too few masters answer or their vote stays undecided, if the guard of
-//     redlock.WithFence cannot be asked or refuses the token, or if the lock client is closed,
-//   - 400 Bad Request if the lock's name is too long or otherwise not acceptable,
-//   - 500 Internal Server Error if there is a mistake in your program: the lock's name is empty, its options are not
-//     acceptable, it is a nil pointer, or the request holds the same lock already.
+//   - 409 Conflict if the lock is still held after a short wait; see [WithStatus], [WithWait] and [WithWaiting].
+//   - 503 Service Unavailable if there is no quorum, the vote stays undecided, the [redlock.WithFence] guard fails or
+//     rejects the token, or the lock client is closed.
+//   - 400 Bad Request if the lock name is too long or otherwise invalid.
+//   - 500 Internal Server Error for a programming error: an empty name, invalid options, a typed nil pointer, or a lock
+//     that the request already holds.
 //
-// 409 and 503 come with Retry-After. 500 and 503 are logged: see WithLogger. WithRefusal changes the text of the
-// answer.
+// 409 and 503 responses include Retry-After. 500 and 503 responses are logged; see [WithLogger]. [WithRefusal]
+// customizes the response.
 func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(http.Handler) http.Handler {
 	c := config{heldStatus: http.StatusConflict, wait: 100 * time.Millisecond}
 	for _, o := range opts {
@@ -106,83 +105,102 @@ func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(
 				next.ServeHTTP(w, r.WithContext(ctx))
 				return nil
 			})
-			if !served { // otherwise the handler has answered
+			if !served { // otherwise the handler has responded
 				c.refuse(w, r, err)
 			}
 		})
 	}
 }
 
-// runLocked is redlock.Do, but waits only as long as the options say.
+// runLocked is redlock.Do with the configured wait limit.
 func (c *config) runLocked(ctx context.Context, l redlock.Locker, fn func(ctx context.Context) error) error {
 	switch {
 	case reflect.ValueOf(l).Kind() == reflect.Pointer && reflect.ValueOf(l).IsNil():
-		return fmt.Errorf("httplock: %w: the lock is a nil %T; for a request that needs no lock, return nil itself", redlock.ErrInvalid, l)
+		return fmt.Errorf("httplock: %w: the lock is a nil %T; for a request that needs no lock, return nil itself",
+			redlock.ErrInvalid, l)
 	case c.wait >= 0:
 		l = boundedLocker{l, c.wait}
 	}
 	return redlock.Do(ctx, l, fn)
 }
 
-// boundedLocker is a Locker that waits no longer than limit for somebody else's lock.
+// boundedLocker is a Locker whose Acquire waits at most maxWait for a held lock.
 type boundedLocker struct {
 	redlock.Locker
 	maxWait time.Duration
 }
 
-func (p boundedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
-	if p.maxWait > 0 {
-		waitCtx, cancel := context.WithTimeoutCause(ctx, p.maxWait, softwait.ErrExpired)
+func (b boundedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
+	if b.maxWait > 0 {
+		waitCtx, cancel := context.WithTimeoutCause(ctx, b.maxWait, softwait.ErrExpired)
 		defer cancel()
-		lease, err := p.Locker.Acquire(waitCtx)
+		lease, err := b.Locker.Acquire(waitCtx)
 		if !errors.Is(err, context.DeadlineExceeded) || isContention(err) {
 			return lease, err
 		}
 	}
-	return p.TryAcquire(ctx) // has no such limit, as masters can be far away
+	return b.TryAcquire(ctx) // not bounded by maxWait, which may be shorter than a round trip
 }
 
-// refusal is what a request gets if it is not served.
+// A refusal describes the response to a request that is not served.
 type refusal struct {
 	status    int
 	text      string
-	retryable bool // trying again may help
+	retryable bool
 	log       bool
 }
 
 func (c *config) refusalFor(err error) refusal {
 	switch {
-	case errors.Is(err, redlock.ErrInvalidName) && !isEmptyName(err): // the client has chosen it
-		return refusal{http.StatusBadRequest, "The request has a value that is too long or not allowed.", false, false}
+	case errors.Is(err, redlock.ErrInvalidName) && !isEmptyName(err): // the name comes from the request
+		return refusal{
+			status: http.StatusBadRequest,
+			text:   "The request has a value that is too long or not allowed.",
+		}
 	case errors.Is(err, redlock.ErrInvalid), errors.Is(err, redlock.ErrWouldDeadlock):
-		return refusal{http.StatusInternalServerError, "The request could not be processed.", false, true}
+		return refusal{
+			status: http.StatusInternalServerError,
+			text:   "The request could not be processed.",
+			log:    true,
+		}
 	case isContention(err) && !errors.Is(err, redlock.ErrClosed):
-		return refusal{c.heldStatus, "Another request is being processed. Please try again in a moment.", true, false}
+		return refusal{
+			status:    c.heldStatus,
+			text:      "Another request is being processed. Please try again in a moment.",
+			retryable: true,
+		}
 	default:
-		return refusal{http.StatusServiceUnavailable, "The service is not available at the moment. Please try again later.", true, true}
+		return refusal{
+			status:    http.StatusServiceUnavailable,
+			text:      "The service is not available at the moment. Please try again later.",
+			retryable: true,
+			log:       true,
+		}
 	}
 }
 
-// isContention reports whether err is evidence that another request has the lock.
+// isContention reports whether err shows that the lock has another holder.
 func isContention(err error) bool {
 	return errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided)
 }
 
-// isEmptyName reports whether the lock's name is empty.
+// isEmptyName reports whether err was caused by an empty lock name.
 func isEmptyName(err error) bool {
 	e, ok := errors.AsType[*redlock.Error](err)
 	return ok && e.Name == "" && errors.Is(err, redlock.ErrInvalidName)
 }
 
-// refuse answers a request that was not served.
+// refuse responds to a request that failed to acquire its lock.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if isEmptyName(err) {
-		err = fmt.Errorf("%w: a part of it is missing in the request; r.PathValue only works behind a router that sets it, see httplock.Name", err)
+		err = fmt.Errorf("%w: a part of it is missing in the request; "+
+			"r.PathValue only works behind a router that sets it, see httplock.Name", err)
 	}
 	resp := c.refusalFor(err)
-	if resp.log && r.Context().Err() == nil { // otherwise the client has gone
+	if resp.log && r.Context().Err() == nil { // otherwise the client has disconnected
 		cmp.Or(c.logger, slog.Default()).WarnContext(r.Context(), "httplock: a request was not served",
-			slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.Int("status", resp.status), slog.Any("error", err))
+			slog.String("method", r.Method), slog.String("path", r.URL.Path),
+			slog.Int("status", resp.status), slog.Any("error", err))
 	}
 	if resp.retryable {
 		w.Header().Set("Retry-After", "1")

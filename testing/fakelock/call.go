@@ -13,33 +13,33 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Call is one call that the code under test has made to a lock or a lease. Do makes two: Acquire and Release.
+// Call records one call to a lock or lease by the code under test. [redlock.Do] makes two: Acquire and Release.
 type Call struct {
 	Method    string // Acquire, TryAcquire, Extend, Verify, Release, Downgrade, Detach or Resume
 	Primitive string // mutex, group, semaphore, reader or writer
-	Name      string // of the lock; for a group the sorted names, joined by commas (pass one of them to Hold and Lose)
+	Name      string // lock name; for a group, the sorted names joined by commas (Hold and Lose take a single name)
 	Options   Options
-	Time      time.Time     // when it began
-	Took      time.Duration // how long it took
-	Pending   bool          // it has not returned yet, such as an Acquire that waits
-	Err       error         // what it returned
+	Time      time.Time     // start of the call
+	Took      time.Duration // zero while pending
+	Pending   bool          // the call has not returned, as with a blocked Acquire
+	Err       error         // result of the call
 }
 
-// Options are the settings of a call: those of the lock and the client, and the defaults.
+// Options holds the effective settings of a [Call], combining lock options, client options and defaults.
 type Options struct {
 	TTL            time.Duration // WithTTL; for Extend its argument
-	Wait           time.Duration // WithWait; 0: no limit
-	Attempts       int           // from RetryPolicy; 0: no limit
-	AutoExtend     bool          // WithAutoExtend(true) was set; in Do a lease extends itself even without it
+	Wait           time.Duration // WithWait; 0 means no limit
+	Attempts       int           // from RetryPolicy; 0 means no limit
+	AutoExtend     bool          // WithAutoExtend(true) was set; Do renews leases even without it
 	ExtendInterval time.Duration // WithExtendInterval
-	MaxHold        time.Duration // WithMaxHold; 0: no limit
+	MaxHold        time.Duration // WithMaxHold; 0 means no limit
 	MinHold        time.Duration // WithMinHold
 	Fair           bool          // WithFair; always true for semaphores and read-write locks
-	FenceIdleTTL   time.Duration // WithFenceIdleTTL; 0: for ever
+	FenceIdleTTL   time.Duration // WithFenceIdleTTL; 0 means forever
 	Permits        int           // for a semaphore
 }
 
-// String returns the call and its result in one line.
+// String returns a summary of the call and its result.
 func (c Call) String() string {
 	outcome := "ok"
 	switch {
@@ -55,7 +55,8 @@ func (c Call) String() string {
 	return fmt.Sprintf("%s %s %q%s: %s", c.Method, c.Primitive, c.Name, permits, outcome)
 }
 
-// Calls returns all calls that the code under test has made, in their order. Automatic extension does not count.
+// Calls returns a snapshot of the calls made by the code under test, in the order they began. Automatic renewals are
+// not included.
 func (f *Fake) Calls() []Call {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,21 +67,23 @@ func (f *Fake) Calls() []Call {
 	return calls
 }
 
-// ClearCalls forgets all calls so far.
+// ClearCalls discards all recorded calls, including pending ones.
 func (f *Fake) ClearCalls() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = nil
 }
 
-// witness is called by the client for every call.
+// witness is the client's call hook. It records the start of a call and returns a function that records the result.
 func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlock.Lease, err error)) {
 	callSite := findCallSite()
 	if f.crossesBubble() { // goroutines and timers of a bubble do not work outside
-		f.tb.Fatalf("fakelock: %s uses the client in a synctest bubble, but New was called outside: call New inside, with the bubble's t", callSite)
+		f.tb.Fatalf("fakelock: %s uses the client in a synctest bubble, but New was called outside: "+
+			"call New inside, with the bubble's t", callSite)
 	}
 	c := &Call{
-		Method: w.Method, Primitive: w.Primitive.String(), Name: w.Name, Options: Options(w.Options), Time: time.Now(), Pending: true,
+		Method: w.Method, Primitive: w.Primitive.String(), Name: w.Name, Options: Options(w.Options),
+		Time: time.Now(), Pending: true,
 	}
 	if len(w.Names) > 1 {
 		c.Primitive = "group"
@@ -103,18 +106,18 @@ func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlo
 	}
 }
 
-// findCallSite returns the line of the code under test that has called package redlock.
+// findCallSite returns the file and line from which the code under test called package redlock.
 func findCallSite() string {
 	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
 	for {
 		f, more := frames.Next()
-		inside := strings.HasPrefix(f.Function, modulePath+"/redlock.") || strings.HasPrefix(f.Function, modulePath+"/testing/fakelock.")
+		inside := strings.HasPrefix(f.Function, modulePath+"/redlock.") ||
+			strings.HasPrefix(f.Function, modulePath+"/testing/fakelock.")
 		if !inside || !more {
 			return fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
 		}
 	}
 }
 
-// modulePath is the path of this module.
 const modulePath = "github.com/redquorum/locks"

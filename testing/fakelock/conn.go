@@ -8,20 +8,19 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// conn is the client's connection to a master. Hold and Lose take effect on the master just before the client's next
-// request.
+// conn is the client's connection to a master. It intercepts requests to apply Hold and Lose.
 type conn struct {
 	*memnode.Node
 	fake *Fake
 }
 
 // Scan adds the names passed to Hold, which reach the master only with the first request for them.
-func (l *conn) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
-	keys, err := l.Node.Scan(ctx, substring, keep)
+func (c *conn) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
+	keys, err := c.Node.Scan(ctx, substring, keep)
 	if err != nil {
 		return keys, err
 	}
-	for _, key := range l.fake.blockedKeys() {
+	for _, key := range c.fake.blockedKeys() {
 		if strings.Contains(key, substring) && keep(key) {
 			keys = append(keys, key)
 		}
@@ -29,17 +28,18 @@ func (l *conn) Scan(ctx context.Context, substring string, keep func(key string)
 	return keys, nil
 }
 
-// Put sends the call.
-func (l *conn) Put(c *node.Call) {
-	switch c.Op.Kind {
-	case node.Raise, node.Extend, node.Repair, node.Release, node.Leave: // only a holder, or a waiter that gives up, asks for these
+// Put applies any pending Hold or Lose and forwards the call to the master.
+func (c *conn) Put(call *node.Call) {
+	switch call.Op.Kind {
+	case node.Raise, node.Extend, node.Repair, node.Release, node.Leave:
+		// Hold does not affect current holders or departing waiters.
 	case node.Verify:
-		if l.fake.isLosing(node.IDOf(c.Op.Holder)) {
-			l.releaseAndVerify(c)
+		if c.fake.isLosing(node.IDOf(call.Op.Holder)) {
+			c.releaseAndVerify(call)
 			return
 		}
 	default:
-		c.Op = l.fake.applyHolds(l.Master, c.Op)
+		call.Op = c.fake.applyHolds(c.Master, call.Op)
 	}
-	l.Node.Put(c)
+	c.Node.Put(call)
 }

@@ -1,24 +1,24 @@
-// Package fakelock tests code that uses package redlock. It needs no Redis.
+// Package fakelock provides an in-memory backend for testing code that uses package [redlock], without Redis.
 //
-//	func TestASeatIsSoldOnce(t *testing.T) {
+//	func TestSell_SeatTaken(t *testing.T) {
 //		fake := fakelock.New(t)
-//		fake.Hold("seat:A1") // somebody else is buying it
+//		fake.Hold("seat:A1") // another buyer holds the lock
 //		err := NewBoxOffice(fake.Client()).Sell(t.Context(), "A1")
 //		if !errors.Is(err, ErrTaken) {
-//			t.Fatalf("sold a seat that somebody else is buying: %v", err)
+//			t.Fatalf("Sell = %v, want ErrTaken", err)
 //		}
 //	}
 //
-// [Fake.Client] is a real *redlock.Client, with real errors, tokens and queues. Only the masters are in memory. With
-// the other methods your test plays the rest of the world: somebody else holds a lock, a lease is lost, a master fails.
-// docs/testing.md shows a whole service under test.
+// [Fake.Client] is a real [redlock.Client] whose in-memory masters run the production Lua scripts, so errors, fencing
+// tokens and wait queues behave as in production. [Fake.Hold] simulates contention, [Fake.Lose] a lost lease, and
+// [Fake.Node] a failing master. See docs/testing.md for a guide.
 //
 // # Time
 //
-// In a testing/synctest bubble, a lease of 30 s ends after 30 s of the bubble's time, which pass at once. Call New
-// inside of the bubble, with the bubble's t. Outside of a bubble they are 30 real seconds.
+// Inside a [testing/synctest] bubble, leases expire in virtual time. Call [New] inside the bubble, with the bubble's t.
+// Outside a bubble, the fake uses real time.
 //
 // # Concurrency
 //
-// All methods are safe for concurrent use. Every fake has its own masters, so tests can run in parallel.
+// All methods are safe for concurrent use. Each fake has its own masters, so tests can run in parallel.
 package fakelock

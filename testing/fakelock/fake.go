@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// connTimeout is how long a message to a master may take. It is longer than any client waits: the client has its own limit.
+	// connTimeout is long enough that the client's node timeout expires first.
 	connTimeout = time.Minute
-	// leakGracePeriod is how long leases may outlive a test. Code that stops with the test's context needs a moment to release them.
+	// leakGracePeriod gives code that stops with the test's context time to release its leases.
 	leakGracePeriod = time.Second
 )
 
-// Fake has a lock client, masters in memory, and the methods by which your test controls them.
+// Fake is a lock client with in-memory masters that a test controls. Create one with [New].
 type Fake struct {
 	tb        testing.TB
 	created   time.Time
@@ -31,34 +31,35 @@ type Fake struct {
 
 	mu      sync.Mutex
 	calls   []*Call
-	leases  []trackedLease  // in the order in which they were acquired; some may be over
+	leases  []trackedLease  // in acquisition order; some may have ended
 	losing  map[string]bool // holders whose leases Lose is ending
-	locks   map[string]lock // all that the code has asked for, by key
+	locks   map[string]lock // every lock requested so far, by key
 	blocked map[string]bool // names that were passed to Hold; false after Free
 
-	prefix   *string                           // what precedes a name in its key; nil until New has probed it
+	prefix   *string                           // key prefix; nil until New has probed it
 	blockers map[string]map[node.Primitive]int // how many holders Hold has placed, by name and kind of lock
 }
 
-// trackedLease is a lease, and the line of code that acquired it.
+// A trackedLease is a lease and the source line that acquired it.
 type trackedLease struct {
 	*redlock.Lease
 	callSite string
 }
 
-// lock is a name that the code under test has asked for.
+// A lock is a name requested by the code under test, with its Redis keys.
 type lock struct {
 	name string
 	keys node.Keys
 }
 
-// New returns a fake with 3 masters and no locks. At the end of the test, it fails the test if a lease is still held,
-// and closes the client. Your test may close the client earlier, which releases all locks.
+// New returns a fake with no locks held and, by default, three masters. An invalid option fails the test immediately.
+// Inside a [testing/synctest] bubble, tb must be the bubble's.
 //
-// In a testing/synctest bubble, tb must be the bubble's. If an option is not acceptable, the test ends.
+// When the test ends, the fake reports leaked leases (see [WithLeakCheck]) and closes the client. The test may close
+// the client earlier, which releases all locks.
 func New(tb testing.TB, opts ...Option) *Fake {
 	tb.Helper()
-	// The restart guard is off, as a master that is stopped here forgets nothing.
+	// Stopped masters keep their data, so the restart guard is not needed.
 	c := config{nodes: 3, leakCheck: true, client: []redlock.ClientOption{
 		redlock.WithRestartGuard(false), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 	}}
@@ -89,10 +90,10 @@ func New(tb testing.TB, opts ...Option) *Fake {
 	return f
 }
 
-// Client returns the client for the code under test. It is always the same.
+// Client returns the client for the code under test. Every call returns the same client.
 func (f *Fake) Client() *redlock.Client { return f.client }
 
-// Node returns one of the masters, counted from 0. If there is no such master, the test ends.
+// Node returns master i, counting from 0. It fails the test immediately if i is out of range.
 func (f *Fake) Node(i int) *Node {
 	f.tb.Helper()
 	if i < 0 || i >= len(f.nodes) {
@@ -101,7 +102,7 @@ func (f *Fake) Node(i int) *Node {
 	return f.nodes[i]
 }
 
-// activeLeases returns the leases that are activeLeases.
+// activeLeases returns a snapshot of the leases that have not ended.
 func (f *Fake) activeLeases() []trackedLease {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,7 +111,7 @@ func (f *Fake) activeLeases() []trackedLease {
 
 func hasEnded(l trackedLease) bool { return l.Context().Err() != nil }
 
-// cleanup is called at the cleanup of the test. In a bubble it runs inside, and leaves no goroutine behind.
+// cleanup runs when the test ends. It must stop every goroutine, or a synctest bubble could not exit.
 func (f *Fake) cleanup() {
 	f.tb.Helper()
 	if f.crossesBubble() { // closing the client here would crash the process
@@ -118,7 +119,7 @@ func (f *Fake) cleanup() {
 		return
 	}
 	f.logUnusedHolds()
-	if f.leakCheck && !f.tb.Failed() { // a test that has stopped in the middle cannot release its locks
+	if f.leakCheck && !f.tb.Failed() { // a failed test may have stopped before releasing its locks
 		f.checkLeaks()
 	}
 	for _, n := range f.nodes {
@@ -127,20 +128,20 @@ func (f *Fake) cleanup() {
 	_ = f.client.Close()
 }
 
-// logUnusedHolds logs names that were passed to Hold, but that the code has never asked for. They may be misspelled, or be
-// the joined names of a group.
+// logUnusedHolds logs names that were passed to Hold but never requested, typically a typo or the joined names of a
+// group.
 func (f *Fake) logUnusedHolds() {
 	f.tb.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var asked []string
+	var requested []string
 	for _, l := range f.locks {
-		asked = append(asked, l.name)
+		requested = append(requested, l.name)
 	}
-	slices.Sort(asked)
+	slices.Sort(requested)
 	for name := range f.blocked {
-		if !slices.Contains(asked, name) {
-			f.tb.Logf("fakelock: Hold(%q): nobody has asked for that name; the code has asked for %q", name, asked)
+		if !slices.Contains(requested, name) {
+			f.tb.Logf("fakelock: Hold(%q): nobody has asked for that name; the code has asked for %q", name, requested)
 		}
 	}
 }
@@ -156,11 +157,12 @@ func (f *Fake) checkLeaks() {
 		case <-ctx.Done():
 		}
 		if cause := context.Cause(l.Context()); cause == nil || errors.Is(cause, redlock.ErrLeaseLost) {
-			f.tb.Errorf("fakelock: %q was locked at %s and is still held at the end of the test: release it, or allow this with WithLeakCheck(false)", l.Name(), l.callSite)
+			f.tb.Errorf("fakelock: %q was locked at %s and is still held at the end of the test: "+
+				"release it, or allow this with WithLeakCheck(false)", l.Name(), l.callSite)
 		}
 	}
 }
 
-// crossesBubble reports whether the caller is in another synctest bubble than New was, or only one of them is in a bubble.
-// The clocks of bubbles start in the year 2000.
+// crossesBubble reports whether exactly one of New and the caller ran in a synctest bubble. It relies on bubble clocks
+// starting in the year 2000.
 func (f *Fake) crossesBubble() bool { return time.Since(f.created).Abs() > 20*365*24*time.Hour }

@@ -10,37 +10,38 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
+// Hold works through blockers: simulated holders that acquire the lock directly on each master.
+
 const (
-	// blockerTTL is how long somebody else's lock stays on a master after the code has last asked for it.
+	// blockerTTL is how long a blocker stays on a master after the last request for its lock.
 	blockerTTL = time.Minute
-	// maxBlockers is the maximum number of permits that somebody else takes, one by one.
+	// maxBlockers caps the permits taken from a semaphore, since each needs its own request.
 	maxBlockers = 20
 	// probeName is the lock that New inspects to learn the key prefix.
 	probeName = "fakelock probe"
 )
 
-// Hold lets somebody else hold the name until you call Free. That blocks every kind of lock with this name: the mutex,
-// every group that contains it, all permits of a semaphore, and both sides of a read-write lock. TryAcquire fails with
-// an error that matches redlock.ErrNotAcquired, Acquire waits, and Inspect reports the other holder. List reports
-// the name as a mutex, and also as any other kind of lock that your code has just asked for.
+// Hold simulates another process holding name until [Fake.Free] is called. It blocks every kind of lock with that name:
+// the mutex, any group that contains it, all permits of a semaphore, and both sides of a read-write lock. TryAcquire
+// fails with [redlock.ErrNotAcquired], Acquire waits, and Inspect reports the other holder. [redlock.Client.List]
+// reports the name as a mutex, and as any other kind of lock recently requested under it.
 //
-// If your code holds the lock already, it keeps it. After its release somebody else gets the lock, unless your code is
-// waiting for it. If your code never asks for the name, the test's log says so.
+// An existing lease is unaffected. On its release the simulated holder takes over, unless the code under test is
+// already waiting for the lock. If the name is never requested, the fake logs that when the test ends.
 func (f *Fake) Hold(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.blocked[name] = true
 }
 
-// Free ends Hold. It also ends what is left of a minimum hold (redlock.WithMinHold). Those who wait for the lock get it
-// at once. If your code holds the lock, it keeps it: to end that, use Lose.
+// Free undoes [Fake.Hold], ends any remaining [redlock.WithMinHold] period, and wakes waiters immediately. Leases held
+// by the code under test are unaffected; use [Fake.Lose] to end them.
 func (f *Fake) Free(name string) { f.free(name) }
 
-// FreeAll calls Free for all names.
+// FreeAll calls [Fake.Free] for every name.
 func (f *Fake) FreeAll() { f.free() }
 
-// free ends Hold for the names, or for all names if there are none. It removes somebody else's locks and tickets, and
-// what is left of minimum holds.
+// free implements Free for the given names, or for all names if none are given.
 func (f *Fake) free(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -99,8 +100,8 @@ func (f *Fake) recordInspected(keys []node.Keys) {
 	}
 }
 
-// applyHolds runs before each request op of the code. It lets somebody else take the names that were passed to Hold. Only
-// now the kind of lock is known. It returns the request that goes on to the master.
+// applyHolds places blockers on m for the held names in op, and returns the request to forward. Blockers are placed
+// lazily because only a request reveals the kind of lock.
 func (f *Fake) applyHolds(m *memnode.Master, op *node.Op) *node.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +113,7 @@ func (f *Fake) applyHolds(m *memnode.Master, op *node.Op) *node.Op {
 			continue
 		}
 		if op.Permits > maxBlockers {
-			// Somebody else has only the first permits. So the client may ask only for these, and finds them taken.
+			// Restrict the request to the permits that blockers occupy.
 			capped := *op
 			capped.Permits, op = maxBlockers, &capped
 		}
@@ -121,11 +122,11 @@ func (f *Fake) applyHolds(m *memnode.Master, op *node.Op) *node.Op {
 	return op
 }
 
-// placeBlockers lets somebody else acquire all that is free of what op asks for, and keep what they have. The caller holds mu.
+// placeBlockers renews existing blockers and acquires whatever else op could be granted. The caller holds mu.
 func (f *Fake) placeBlockers(m *memnode.Master, op *node.Op, keys node.Keys) {
 	p := op.Primitive
 	if p == node.Reader {
-		p = node.Writer // a reader would let others read too
+		p = node.Writer // a reader would not block other readers
 	}
 	name, count := f.locks[keys.Lock].name, max(1, op.Permits)
 	if f.blockers[name] == nil {
@@ -142,27 +143,27 @@ func (f *Fake) placeBlockers(m *memnode.Master, op *node.Op, keys node.Keys) {
 	}
 }
 
-// blockerOp is a request of somebody else, by the i-th of their holders. The holder has the same id on all masters.
-// Otherwise the client would think that several callers try at the same moment, and try again.
+// blockerOp returns a request on behalf of blocker i. Its holder ID is the same on every master; otherwise the client
+// would see a split vote and retry.
 func blockerOp(kind node.Kind, p node.Primitive, keys node.Keys, i int) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Slot: -1,
 		Holder: fmt.Sprintf("somebody else %d", i), TTL: blockerTTL, Retain: blockerTTL,
 	}
-	if p == node.Writer && kind != node.Release { // while it waits for readers to end, no new ones get in
+	if p == node.Writer && kind != node.Release { // a queued writer keeps new readers out
 		op.Ticket = &node.Ticket{Waiter: op.Holder, Settled: true}
 	}
 	return op
 }
 
-// ResetQueues removes everybody who waits for the names, or for any name if there are none. Use it after an outage:
-// waiters that gave up meanwhile hold up the others for up to 3 s. Those that still wait come back within a second, to
-// the same place in line.
+// ResetQueues clears the wait queues of the given names, or of all names if none are given. It is useful after an
+// outage, when waiters that gave up can block the queue for up to 3 s. Live waiters rejoin within a second, in their
+// original order.
 func (f *Fake) ResetQueues(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, l := range f.requestedLocks(names...) {
-		for _, p := range []node.Primitive{node.Mutex, node.Semaphore, node.Writer} { // readers wait with writers
+		for _, p := range []node.Primitive{node.Mutex, node.Semaphore, node.Writer} { // readers share the writers' queue
 			keys := l.keys.For(p)
 			for _, n := range f.nodes {
 				n.master.Evict(keys.Line)
@@ -173,8 +174,7 @@ func (f *Fake) ResetQueues(names ...string) {
 	}
 }
 
-// requestedLocks returns the locks with these names that the code has requestedLocks for, or all if there are no names. The caller holds
-// mu.
+// requestedLocks returns the entries of f.locks with the given names, or all if none are given. The caller holds mu.
 func (f *Fake) requestedLocks(names ...string) (found []lock) {
 	for _, l := range f.locks {
 		if len(names) == 0 || slices.Contains(names, l.name) {

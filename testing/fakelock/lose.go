@@ -8,12 +8,12 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Lose ends every lease of the name at once, as if a majority of the masters had lost it. This includes groups that
-// contain the name, permits, readers and writers. When Lose returns, the name is free, and the leases' contexts have
-// ended with a cause that matches redlock.ErrLeaseLost. So have the contexts of functions in Do.
+// Lose ends every lease on name as if a majority of the masters had lost it, including permits, readers, writers and
+// groups that contain the name. On return the locks are released, and the contexts of the leases and of their
+// [redlock.Do] callbacks are canceled with a cause that matches [redlock.ErrLeaseLost].
 //
-// Lose also works if the masters are stopped. If the lease is being extended, for example, Lose waits for that first.
-// If there is no such lease, the test's log says so.
+// Lose works even if the masters are stopped. It first waits for any operation in flight on a lease, such as a renewal.
+// If there is no matching lease, it logs that to the test.
 func (f *Fake) Lose(name string) {
 	f.tb.Helper()
 	found := false
@@ -30,14 +30,14 @@ func (f *Fake) Lose(name string) {
 	}
 }
 
-// loseLease lets a lease find out that the masters have lost it.
+// loseLease ends l through a Verify call, which conn.Put intercepts and makes fail.
 func (f *Fake) loseLease(l *redlock.Lease) {
 	f.setLosing(l.Holder(), true)
 	defer f.setLosing(l.Holder(), false)
-	_ = l.Verify(context.WithValue(context.Background(), internalCallKey{}, true)) // the error is the loss
+	_ = l.Verify(context.WithValue(context.Background(), internalCallKey{}, true)) // expected to fail
 }
 
-// internalCallKey marks calls of the fake itself, by their context.
+// internalCallKey is the context key that marks the fake's own calls, which Calls omits.
 type internalCallKey struct{}
 
 func (f *Fake) setLosing(holder string, losing bool) {
@@ -52,13 +52,13 @@ func (f *Fake) isLosing(holder string) bool {
 	return f.losing[holder]
 }
 
-// releaseAndVerify removes a holder's lock from the master, and then answers the request whether it is there. It works in whatever
-// state the master is.
-func (l *conn) releaseAndVerify(c *node.Call) {
-	release := *c.Op
+// releaseAndVerify removes the holder's lock from the master and then replies to its Verify call, bypassing any
+// injected fault.
+func (c *conn) releaseAndVerify(call *node.Call) {
+	release := *call.Op
 	release.Kind = node.Release
-	l.Run(&release)
-	if c.Send() {
-		c.Answer(l.Run(c.Op))
+	c.Run(&release)
+	if call.Send() {
+		call.Answer(c.Run(call.Op))
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// defaultNodeTimeout is a round trip that is too long for every client with default settings.
+// defaultNodeTimeout is the longest that a client with default settings waits for a reply.
 const defaultNodeTimeout = 500 * time.Millisecond
 
-// Node is one of the masters. Its methods let it fail. In the client's errors it has the name by which you get it:
-// Node(0).
+// Node is an in-memory master with methods for fault injection. Errors and events name it after the [Fake.Node] call
+// that returns it, such as "Node(0)".
 type Node struct {
 	tb     testing.TB
 	master *memnode.Master
@@ -29,35 +29,34 @@ func newNode(tb testing.TB, i int) *Node {
 	return &Node{tb: tb, master: memnode.NewMaster(fmt.Sprintf("Node(%d)", i))}
 }
 
-// Stop ends the master, as if it had crashed. Connections are refused at once. The master still remembers its locks:
-// see Wipe.
+// Stop simulates a crash: connections are refused immediately. The master keeps its data; see [Node.Wipe].
 func (n *Node) Stop() { n.master.Stop() }
 
-// Drop loses everything that is sent to the master, as if the network was cut. The client waits until its node timeout.
+// Drop simulates a network partition: requests are discarded, and the client waits for its node timeout.
 func (n *Node) Drop() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.dropping = true
 	n.master.Freeze()
-	n.master.Start() // the last call of Stop and Drop counts
+	n.master.Start() // Drop overrides an earlier Stop
 }
 
-// Start ends Stop and Drop.
+// Start undoes [Node.Stop] and [Node.Drop].
 func (n *Node) Start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.dropping {
 		n.dropping = false
-		n.master.Disconnect() // otherwise the master would now execute what it was sent meanwhile
+		n.master.Disconnect() // discard the requests buffered while frozen
 		n.master.Thaw()
 	}
 	n.master.Start()
 }
 
-// Wipe makes the master forget everything, like FLUSHALL or a restart without persistence.
+// Wipe deletes all data on the master, like FLUSHALL or a restart without persistence.
 func (n *Node) Wipe() { n.master.Wipe() }
 
-// Delay makes every round trip to the master take d. 0 ends this.
+// Delay sets the round-trip time to the master. Zero removes the delay; a negative d fails the test.
 func (n *Node) Delay(d time.Duration) {
 	n.tb.Helper()
 	if d < 0 {
@@ -66,13 +65,14 @@ func (n *Node) Delay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.delay > defaultNodeTimeout {
-		n.master.Disconnect() // nobody waits for the old requests any more, and they would hold up the new ones
+		n.master.Disconnect() // abandoned requests would delay new ones
 	}
 	n.delay = d
 	n.master.Delay(d)
 }
 
-// ClockRate makes the master's clock run faster or slower. At 1.01 its locks expire 1 % too early.
+// ClockRate sets the speed of the master's clock. At 1.01, its locks expire about 1% early. A rate that is not positive
+// and finite fails the test.
 func (n *Node) ClockRate(rate float64) {
 	n.tb.Helper()
 	if !(rate > 0) || math.IsInf(rate, 1) {
@@ -81,7 +81,7 @@ func (n *Node) ClockRate(rate float64) {
 	n.master.ClockRate(rate)
 }
 
-// restore makes the master reachable again, without delay.
+// restore makes the master reachable and removes its delay.
 func (n *Node) restore() {
 	n.Delay(0)
 	n.Start()

@@ -2,7 +2,7 @@ package fakelock
 
 import "github.com/redquorum/locks/redlock"
 
-// Option is a setting of New.
+// An Option configures [New].
 type Option func(c *config)
 
 type config struct {
@@ -11,15 +11,15 @@ type config struct {
 	client    []redlock.ClientOption
 }
 
-// WithNodes sets the number of masters. Default 3.
+// WithNodes sets the number of masters, which must be at least 1. The default is 3.
 func WithNodes(n int) Option { return func(c *config) { c.nodes = n } }
 
-// WithClientOptions sets options of the client. Pass the same as your program passes to redlock.New or redlock.Open.
-// Unless you set them here, the restart guard is off and nothing is logged.
+// WithClientOptions adds client options, typically those that production code passes to [redlock.New] or
+// [redlock.Open]. The restart guard and logging are off unless enabled here.
 func WithClientOptions(opts ...redlock.ClientOption) Option {
 	return func(c *config) { c.client = append(c.client, opts...) }
 }
 
-// WithLeakCheck sets whether a test fails if a lease is still held a second after its end. Default: it does, unless the
-// test has already failed.
+// WithLeakCheck sets whether the test fails if a lease is still held one second after the test ends. The check is on by
+// default, and is skipped if the test has already failed.
 func WithLeakCheck(on bool) Option { return func(c *config) { c.leakCheck = on } }

@@ -1,5 +1,5 @@
-// Package masters starts real Redis servers for a test. Use it for what testing/fakelock cannot show, such as the
-// rights of your Redis user, or other programs that use the same locks.
+// Package masters starts real Redis servers for tests. It covers what [github.com/redquorum/locks/testing/fakelock]
+// cannot, such as ACL permissions or locks shared with other processes.
 package masters
 
 import (
@@ -8,10 +8,11 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// Start starts n independent redis-server processes on free ports of this machine, without persistence. It returns
-// their URLs for redlock.Open when they answer. They end with the test.
+// Start starts n independent redis-server processes on free local ports, without persistence, and waits until they are
+// ready. It returns their URLs for [github.com/redquorum/locks/redlock.Open]. The servers stop when the test ends.
 //
-// If redis-server is not installed, the test is skipped. In CI, set REDLOCK_REQUIRE_REDIS: then the test fails instead.
+// The test is skipped in -short mode or if redis-server is not installed. Set REDLOCK_REQUIRE_REDIS, for example in CI,
+// to make a missing redis-server a failure.
 func Start(tb testing.TB, n int) (urls []string) {
 	tb.Helper()
 	return redistest.URLs(redistest.Start(tb, n))

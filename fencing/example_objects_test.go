@@ -37,8 +37,8 @@ func PutFenced(ctx context.Context, bucket Bucket, key, body string, token fenci
 	}
 }
 
-// Object storage needs no guard. The token is kept with the object, and a conditional write checks and writes in one
-// step. Do not delete objects, as this deletes their tokens. Write an empty one instead.
+// Object storage needs no guard: the token is stored with the object, and a conditional write makes the check atomic.
+// Deleting an object also deletes its token, so write an empty object instead.
 func Example_objectStorage() {
 	ctx := context.Background()
 	bucket := memoryBucket{}
@@ -53,7 +53,7 @@ func Example_objectStorage() {
 	// final
 }
 
-// memoryBucket is a Bucket for one goroutine.
+// memoryBucket is an in-memory Bucket. It is not safe for concurrent use.
 type memoryBucket map[string]object
 
 type object struct {

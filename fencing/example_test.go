@@ -9,8 +9,7 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// Store is a small storage that refuses late writes. Its mutex protects both the check and the write, so no newer writer
-// can come between the two.
+// Store is a key-value store that rejects stale writes. Its mutex makes the check and the write atomic.
 type Store struct {
 	guard *fencing.MemoryGuard
 
@@ -29,8 +28,8 @@ func (s *Store) Put(ctx context.Context, key, value string, token fencing.Token)
 	return nil
 }
 
-// One worker is paused until its lease has ended, and wakes up when the next one has already written. The tokens come
-// from Lease.Token in package redlock.
+// A worker pauses past the end of its lease and resumes after the next holder has written. Real tokens come from
+// redlock's Lease.Token.
 func ExampleMemoryGuard() {
 	ctx := context.Background()
 	store := &Store{guard: fencing.NewMemoryGuard(), values: make(map[string]string)}

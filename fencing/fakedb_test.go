@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// database answers every query with the rows that it was given, and writes down what it was asked. The statements
-// themselves are tried on real databases, in the module integration.
+// fakeDB is a SQL driver that returns fixed rows and logs every call. The integration module tests the statements
+// against real databases.
 type fakeDB struct {
 	rows      []driver.Value // of one column
 	echo      bool           // reply with the token of the query instead of rows
@@ -35,7 +35,7 @@ func (d *fakeDB) logf(format string, args ...any) {
 	d.log = append(d.log, fmt.Sprintf(format, args...))
 }
 
-// asked returns what the database was asked since the last call.
+// takeLog returns and clears the call log.
 func (d *fakeDB) takeLog() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -26,7 +26,7 @@ func TestMemoryGuard_ZeroValue(t *testing.T) {
 	}
 }
 
-// Under the storage's own lock the accepted tokens never fall, whoever gets in when.
+// Accepted tokens never decrease, regardless of how writers interleave.
 func TestMemoryGuard_OrdersConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	const writers, tokens = 8, 500

@@ -19,11 +19,11 @@ func TestNewSQLGuard_DoesNoIO(t *testing.T) {
 	d := &fakeDB{}
 	fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
 	if got := d.takeLog(); got != "" {
-		t.Errorf("the database was asked: %s", got)
+		t.Errorf("database calls: %s", got)
 	}
 }
 
-// What is wrong about a guard is told by each of its methods, and nothing is asked.
+// Every method reports the configuration error without running a query.
 func TestSQLGuard_RejectsInvalidConfig(t *testing.T) {
 	d := &fakeDB{}
 	db := d.open(t)
@@ -49,11 +49,11 @@ func TestSQLGuard_RejectsInvalidConfig(t *testing.T) {
 		}
 	}
 	if got := d.takeLog(); strings.Contains(got, "raise") {
-		t.Errorf("the database was asked: %s", got)
+		t.Errorf("database calls: %s", got)
 	}
 }
 
-// What the database answers is the highest token. Only the guard's own token, given back, is a yes.
+// A check succeeds only if the database returns the token that was checked.
 func TestSQLGuard_RejectsUnexpectedReply(t *testing.T) {
 	for name, test := range map[string]struct {
 		rows []driver.Value
@@ -87,7 +87,7 @@ func TestSQLGuard_RejectsUnexpectedReply(t *testing.T) {
 func TestSQLGuard_TxCommitsOrRollsBack(t *testing.T) {
 	d := &fakeDB{rows: []driver.Value{int64(7)}}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
-	if err := guard.Check(t.Context(), "a", 7); err != nil { // so that there is a connection
+	if err := guard.Check(t.Context(), "a", 7); err != nil { // establish the connection
 		t.Fatal(err)
 	}
 	d.takeLog()
@@ -106,20 +106,20 @@ func TestSQLGuard_TxCommitsOrRollsBack(t *testing.T) {
 			t.Errorf("%s: %v, want %v", test.name, err, test.want)
 		}
 		if got := d.takeLog(); got != test.wantLog {
-			t.Errorf("%s: the database was asked: %s; want %s", test.name, got, test.wantLog)
+			t.Errorf("%s: database calls: %s; want %s", test.name, got, test.wantLog)
 		}
 	}
 
 	func() {
 		defer func() {
-			if got := recover(); got != errTest { //nolint:errorlint // the very value
+			if got := recover(); got != errTest { //nolint:errorlint // identity is intended
 				t.Errorf("recovered %v, want %v", got, errTest)
 			}
 		}()
 		_ = guard.Tx(t.Context(), "a", 7, func(*sql.Tx) error { panic(errTest) })
 	}()
 	if got, want := d.takeLog(), "begin, raise a to 7, rollback"; got != want {
-		t.Errorf("panic: the database was asked: %s; want %s", got, want)
+		t.Errorf("panic: database calls: %s; want %s", got, want)
 	}
 }
 
@@ -127,12 +127,14 @@ func TestSQLGuard_TxUsesOptions(t *testing.T) {
 	d := &fakeDB{rows: []driver.Value{int64(7)}}
 	guard := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL)
 	serializable := guard.WithTxOptions(&sql.TxOptions{Isolation: sql.LevelSerializable})
-	if err := errors.Join(serializable.Tx(t.Context(), "a", 7, writeNothing), guard.Tx(t.Context(), "a", 7, writeNothing)); err != nil {
-		t.Fatal(err)
+	for _, g := range []*fencing.SQLGuard{serializable, guard} {
+		if err := g.Tx(t.Context(), "a", 7, writeNothing); err != nil {
+			t.Fatal(err)
+		}
 	}
 	const transaction = "begin, raise a to 7, commit"
 	if got, want := d.takeLog(), "connect, isolate Serializable, "+transaction+", "+transaction; got != want {
-		t.Errorf("the database was asked: %s; want %s", got, want)
+		t.Errorf("database calls: %s; want %s", got, want)
 	}
 }
 
@@ -144,14 +146,14 @@ func TestSQLGuard_TxReportsFailedCommit(t *testing.T) {
 	}
 }
 
-// database/sql rolls back when the context ends, and then reports no more than that the transaction is over.
+// On cancellation, database/sql rolls back and Commit reports only ErrTxDone.
 func TestSQLGuard_TxReportsCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeDB{rows: []driver.Value{int64(7)}}
 		ctx, cancel := context.WithCancel(t.Context())
 		err := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL).Tx(ctx, "a", 7, func(*sql.Tx) error {
 			cancel()
-			synctest.Wait() // it is rolled back now
+			synctest.Wait() // for the rollback
 			return nil
 		})
 		if !errors.Is(err, context.Canceled) {
@@ -174,7 +176,7 @@ func TestSQLGuard_RejectsInvalidTokenWithoutIO(t *testing.T) {
 		}
 	}
 	if got := d.takeLog(); got != "" {
-		t.Errorf("the database was asked: %s", got)
+		t.Errorf("database calls: %s", got)
 	}
 }
 

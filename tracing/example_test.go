@@ -10,7 +10,7 @@ import (
 func ExampleAttach() {
 	client, err := redlock.OpenEnv()
 	if err != nil {
-		return
+		panic(err)
 	}
 	defer client.Close()
 

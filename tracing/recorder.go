@@ -16,7 +16,9 @@ import (
 )
 
 // durationBuckets are the histogram boundaries in seconds, from one round trip to a long wait.
-var durationBuckets = []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300}
+var durationBuckets = []float64{
+	0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300,
+}
 
 // attrSet is an attribute set as reusable options for counters and histograms.
 type attrSet struct {

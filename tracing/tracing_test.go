@@ -28,9 +28,9 @@ import (
 	"github.com/redquorum/locks/tracing"
 )
 
-var update = flag.Bool("update", false, "write testdata/names.txt anew")
+var update = flag.Bool("update", false, "regenerate testdata/names.txt")
 
-// scope is a client that is observed in a bubble.
+// fixture is a fake client with in-memory span and metric exporters attached.
 type fixture struct {
 	*fakelock.Fake
 	t      *testing.T
@@ -49,7 +49,8 @@ func runTraced(t *testing.T, f func(t *testing.T, s *fixture), opts ...tracing.O
 			spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader(),
 		}
 		s.tracer = trace.NewTracerProvider(trace.WithSyncer(s.spans))
-		opts = append(opts, tracing.WithTracerProvider(s.tracer), tracing.WithMeterProvider(metric.NewMeterProvider(metric.WithReader(s.reader))))
+		opts = append(opts, tracing.WithTracerProvider(s.tracer),
+			tracing.WithMeterProvider(metric.NewMeterProvider(metric.WithReader(s.reader))))
 		s.attach = func() func() { return tracing.Attach(s.Client(), opts...) }
 		s.detach = s.attach()
 		f(t, s)
@@ -59,19 +60,19 @@ func runTraced(t *testing.T, f func(t *testing.T, s *fixture), opts ...tracing.O
 // allUp is redlock.node.down while all masters work.
 var allUp = map[string]int64{"redlock.node=Node(0)": 0, "redlock.node=Node(1)": 0, "redlock.node=Node(2)": 0}
 
-// settle waits until the observer knows everything.
+// awaitEvents waits until pending events have been delivered.
 func awaitEvents() {
 	time.Sleep(10 * time.Millisecond)
 	synctest.Wait()
 }
 
-// ended returns the spans that have ended, in their order.
+// endedSpans returns the exported spans in order.
 func (s *fixture) endedSpans() tracetest.SpanStubs {
 	awaitEvents()
 	return s.spans.GetSpans()
 }
 
-// measured returns the values of a metric, by attributes: the sum of a counter, or the count of a histogram.
+// metricValues returns the sum of a counter or the count of a histogram, by attribute set.
 func (s *fixture) metricValues(name string) map[string]int64 {
 	s.t.Helper()
 	awaitEvents()
@@ -168,7 +169,8 @@ func TestAttach_RecordsChildSpans(t *testing.T) {
 			if span.Parent.SpanID() != parent.SpanContext().SpanID() || span.Status.Code != codes.Unset {
 				t.Errorf("span %q: parent %v, status %v", span.Name, span.Parent.SpanID(), span.Status)
 			}
-			if attrValue(span.Attributes, "redlock.name") != "a" || attrValue(span.Attributes, "redlock.acquisition") != attrValue(spans[0].Attributes, "redlock.acquisition") {
+			if attrValue(span.Attributes, "redlock.name") != "a" ||
+				attrValue(span.Attributes, "redlock.acquisition") != attrValue(spans[0].Attributes, "redlock.acquisition") {
 				t.Errorf("span %q: %s", span.Name, formatAttrs(span.Attributes))
 			}
 		}
@@ -180,11 +182,11 @@ func TestAttach_RecordsChildSpans(t *testing.T) {
 	})
 }
 
-// reused is a context like gin's: after a request, the next one gets it.
+// pooledContext is reused for the next request, like gin's context.
 type pooledContext struct {
 	context.Context
 	t        *testing.T
-	recycled bool // the request that it was made for has ended
+	recycled bool // the original request has ended
 }
 
 func (r *pooledContext) Value(key any) any {
@@ -248,7 +250,9 @@ func TestAttach_SeparatesContentionFromOutage(t *testing.T) {
 		if want := []string{"held Unset", "expired Unset", "no_quorum Error"}; !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
-		s.wantMetric("redlock.node.down", map[string]int64{"redlock.node=Node(0)": 1, "redlock.node=Node(1)": 1, "redlock.node=Node(2)": 0})
+		s.wantMetric("redlock.node.down", map[string]int64{
+			"redlock.node=Node(0)": 1, "redlock.node=Node(1)": 1, "redlock.node=Node(2)": 0,
+		})
 		s.Node(0).Start()
 		s.Node(1).Start()
 		must(t, redlock.Do(t.Context(), s.Client().Mutex("a"), func(context.Context) error { return nil }))
@@ -256,7 +260,7 @@ func TestAttach_SeparatesContentionFromOutage(t *testing.T) {
 	})
 }
 
-// A majority decides. What the last master would have said does not matter.
+// The quorum is decided before the slow master replies.
 func TestAttach_IgnoresUnawaitedVotes(t *testing.T) {
 	runTraced(t, func(t *testing.T, s *fixture) {
 		s.Hold("a")
@@ -269,12 +273,12 @@ func TestAttach_IgnoresUnawaitedVotes(t *testing.T) {
 			"redlock.node=Node(0) redlock.vote=refused": 1, "redlock.node=Node(1) redlock.vote=refused": 1,
 		})
 		if votes := s.endedSpans()[0].Events; len(votes) != 2 {
-			t.Errorf("the span tells of the votes %v, want two", votes)
+			t.Errorf("vote events %v, want two", votes)
 		}
 	})
 }
 
-// An alert on the first loss compares it with the time before.
+// Alerting on the first loss requires an earlier zero sample.
 func TestAttach_InitializesAlertSeries(t *testing.T) {
 	runTraced(t, func(t *testing.T, s *fixture) {
 		s.wantMetric("redlock.node.down", allUp)
@@ -364,7 +368,7 @@ func TestAttach_DetachResetsCounters(t *testing.T) {
 	})
 }
 
-// Leases from before Attach are not counted, neither at their beginning nor at their end.
+// A lease acquired before Attach must not make the counter negative on release.
 func TestAttach_IgnoresEarlierLeases(t *testing.T) {
 	runTraced(t, func(t *testing.T, s *fixture) {
 		s.detach()
@@ -423,7 +427,7 @@ func TestAttach_NamesAreStable(t *testing.T) {
 		slices.Sort(dotted)
 		for _, name := range slices.Compact(dotted) {
 			if !strings.Contains(string(page), "`"+name+"`") {
-				t.Errorf("docs/observability.md does not tell of %s", name)
+				t.Errorf("docs/observability.md does not mention %s", name)
 			}
 		}
 	})

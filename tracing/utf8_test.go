@@ -26,7 +26,9 @@ func TestAttach_ExportsValidUTF8(t *testing.T) {
 	runTraced(t, func(t *testing.T, s *fixture) {
 		_, _ = s.Client().Mutex("order:\xff", redlock.WithFence(echoGuard{})).TryAcquire(t.Context())
 		span := s.endedSpans()[0]
-		for _, got := range []string{formatAttrs(span.Attributes), span.Status.Description, fmt.Sprint(s.metricValues("redlock.acquire.duration"))} {
+		for _, got := range []string{
+			formatAttrs(span.Attributes), span.Status.Description, fmt.Sprint(s.metricValues("redlock.acquire.duration")),
+		} {
 			// Slices are printed as JSON, which escapes invalid bytes.
 			if !utf8.ValidString(got) || strings.Contains(got, `\ufffd`) || !strings.Contains(got, "order:\uFFFD") {
 				t.Errorf("exported %q, want the invalid byte replaced", got)

@@ -9,7 +9,7 @@ import (
 	"github.com/redquorum/locks/fencing/httpguard"
 )
 
-// Once a server has seen the request of the next holder, it refuses those of the last one.
+// Once the server has seen the next holder's token, it rejects requests from the previous holder.
 func ExampleMiddleware() {
 	save := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)

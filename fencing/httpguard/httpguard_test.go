@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/fencingtest"
 )
 
-// serve sends a request with the given values of the header through the middleware, to a handler that answers 204.
+// serve sends a request with the given header values through the middleware to a handler that responds with 204.
 func serve(guard fencing.Guard, values ...string) *httptest.ResponseRecorder {
 	handler := httpguard.Middleware(guard, func(r *http.Request) string { return r.URL.Path })(
 		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
@@ -71,7 +71,7 @@ func TestMiddleware_HidesGuardFailure(t *testing.T) {
 		t.Errorf("status %d, want 503", w.Code)
 	}
 	if body := w.Body.String(); strings.Contains(body, "db.internal") {
-		t.Errorf("the sender is told too much: %q", body)
+		t.Errorf("response discloses the cause: %q", body)
 	}
 }
 

@@ -12,10 +12,9 @@ import (
 	"github.com/redquorum/locks/fencing/redisguard"
 )
 
-// server answers every script with the same reply. The script itself is tried on real servers, in the module
-// integration.
+// fakeScripter returns a fixed reply to every script. The integration module tests the script against real servers.
 type fakeScripter struct {
-	redis.Scripter // what is not used here
+	redis.Scripter // nil; only EvalSha is called
 	reply          any
 	err            error
 	keys           []string // of the last script
@@ -26,7 +25,6 @@ func (s *fakeScripter) EvalSha(_ context.Context, _ string, keys []string, _ ...
 	return redis.NewCmdResult(s.reply, s.err)
 }
 
-// The answer is the highest token. Only the guard's own token, given back, is a yes.
 func TestGuard_AcceptsOnlyEchoedToken(t *testing.T) {
 	errTest := errors.New("on purpose")
 	for name, test := range map[string]struct {
@@ -53,7 +51,8 @@ func TestGuard_AcceptsOnlyEchoedToken(t *testing.T) {
 				"Check": guard.Check(t.Context(), "report", 34),
 				"Set":   guard.Set(t.Context(), "report", "final", 34),
 			} {
-				if test.accepted != (err == nil) || test.stale != errors.Is(err, fencing.ErrStale) || test.err != nil && !errors.Is(err, test.err) {
+				if test.accepted != (err == nil) || test.stale != errors.Is(err, fencing.ErrStale) ||
+					test.err != nil && !errors.Is(err, test.err) {
 					t.Errorf("%s: %v", call, err)
 				}
 			}

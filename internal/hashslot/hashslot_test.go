@@ -9,7 +9,8 @@ import (
 // The slots are from CLUSTER KEYSLOT.
 func TestOf_MatchesRedis(t *testing.T) {
 	for key, want := range map[string]uint16{
-		"123456789": 12739, "foo": 12182, "{foo}bar": 12182, "a{foo}b": 12182, "{}foo": 9500, "foo{": 7673, "lock:a}b{": 13222, "{{x}}y": 11068,
+		"123456789": 12739, "foo": 12182, "{foo}bar": 12182, "a{foo}b": 12182, "{}foo": 9500,
+		"foo{": 7673, "lock:a}b{": 13222, "{{x}}y": 11068,
 	} {
 		if got := hashslot.Of(key); got != want {
 			t.Errorf("Of(%q) = %d, want %d", key, got, want)

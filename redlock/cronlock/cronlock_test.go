@@ -15,7 +15,7 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// The interfaces of gocron, as they are there. The module integration/ has the library itself.
+// Copies of gocron's interfaces. The integration module tests against the library itself.
 type (
 	gocronLocker interface {
 		Lock(ctx context.Context, key string) (gocronLock, error)
@@ -25,7 +25,7 @@ type (
 	}
 )
 
-// And those of robfig/cron.
+// Copies of robfig/cron's types.
 type (
 	cronJob     interface{ Run() }
 	cronWrapper func(cronJob) cronJob
@@ -37,7 +37,8 @@ func (f jobFunc) Run() { f() }
 func TestLocker_RunsJobOnOneHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
-		var here, there gocronLocker = cronlock.NewLocker[gocronLock](f.Client(), redlock.WithMinHold(time.Minute)), cronlock.NewLocker[gocronLock](f.Client())
+		var here gocronLocker = cronlock.NewLocker[gocronLock](f.Client(), redlock.WithMinHold(time.Minute))
+		var there gocronLocker = cronlock.NewLocker[gocronLock](f.Client())
 		lock, err := here.Lock(t.Context(), "report")
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +50,7 @@ func TestLocker_RunsJobOnOneHost(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := lock.Unlock(ctx); err != nil {
-			t.Errorf("with the context of a job that was cancelled: %v", err)
+			t.Errorf("with the context of a job that was canceled: %v", err)
 		}
 		if _, err := there.Lock(t.Context(), "report"); !errors.Is(err, redlock.ErrNotAcquired) {
 			t.Errorf("on a host whose clock is behind: %v", err)
@@ -141,7 +142,7 @@ func TestLocker_RejectsWrongTypeArgument(t *testing.T) {
 	}
 }
 
-// never is no interface.
+// concreteLock satisfies Locker's constraint but is not an interface.
 type concreteLock struct{}
 
 func (*concreteLock) Unlock(context.Context) error { return nil }
@@ -156,7 +157,8 @@ func TestJobWrapper_SkipsOrDelays(t *testing.T) {
 			runs.Add(1)
 			time.Sleep(time.Minute)
 		})
-		var skip, delay cronWrapper = cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), report), cronlock.DelayIfHeld[cronJob](f.Client().Mutex("report"), report)
+		var skip cronWrapper = cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), report)
+		var delay cronWrapper = cronlock.DelayIfHeld[cronJob](f.Client().Mutex("report"), report)
 		go skip(job).Run()
 		synctest.Wait()
 		skip(job).Run()
@@ -173,6 +175,6 @@ func TestJobWrapper_SkipsOrDelays(t *testing.T) {
 		if runs.Load() != 2 || !errors.Is(reported, redlock.ErrNoQuorum) {
 			t.Errorf("%d runs in an outage, %v", runs.Load(), reported)
 		}
-		cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), nil)(job).Run() // nobody is told
+		cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), nil)(job).Run() // a nil report must not panic
 	})
 }

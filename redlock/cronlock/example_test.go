@@ -10,38 +10,26 @@ import (
 	"github.com/redquorum/locks/redlock/cronlock"
 )
 
-// job is what cron.Job is in github.com/robfig/cron/v3.
-type job interface{ Run() }
-
-// The job runs on one host of the fleet, even if the hosts' clocks differ by up to a minute.
-func ExampleSkipIfHeld() {
-	client, err := redlock.OpenEnv()
-	if err != nil {
-		return
-	}
-	defer client.Close()
-
-	once := cronlock.SkipIfHeld[job](client.Mutex("report", redlock.WithMinHold(time.Minute)), func(err error) { slog.Warn("report", "error", err) })
-	once(jobFunc(func() { fmt.Println("the report is written here") })).Run() // cron.NewChain(once) does this at every tick
-}
-
-// lock is what gocron.Lock is in github.com/go-co-op/gocron/v2.
-type lock interface {
-	Unlock(ctx context.Context) error
-}
-
 func ExampleLocker() {
+	// Lock stands in for gocron.Lock from github.com/go-co-op/gocron/v2.
+	type Lock interface {
+		Unlock(ctx context.Context) error
+	}
+
 	client, err := redlock.OpenEnv()
 	if err != nil {
-		return
+		panic(err)
 	}
 	defer client.Close()
+	locker := cronlock.NewLocker[Lock](client, redlock.WithMinHold(time.Minute))
 
-	locker := cronlock.NewLocker[lock](client, redlock.WithMinHold(time.Minute)) // for gocron.WithDistributedLocker
-	held, err := locker.Lock(context.Background(), "report")
+	// With gocron.WithDistributedLocker(locker), the scheduler does the following for each run.
+	ctx := context.Background()
+	lock, err := locker.Lock(ctx, "report")
 	if err != nil {
-		return // the job runs on another host
+		slog.Info("run skipped", "reason", err)
+		return
 	}
-	defer func() { _ = held.Unlock(context.Background()) }()
-	fmt.Println("the report is written here")
+	defer func() { _ = lock.Unlock(ctx) }()
+	fmt.Println("writing the report")
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/redquorum/locks/redlock/httplock"
 )
 
-// If two requests for the same order come at the same time, one is served, and the other gets 409 Conflict.
+// Requests for the same order are mutually exclusive. One that cannot acquire the lock within 100 ms receives 409
+// Conflict.
 func ExampleMiddleware() {
 	client, err := redlock.OpenEnv()
 	if err != nil {
-		return
+		panic(err)
 	}
 	defer client.Close()
 

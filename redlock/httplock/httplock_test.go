@@ -18,8 +18,10 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// serve answers a POST to /orders/ID by handler, under the lock of that order.
-func serve(ctx context.Context, f *fakelock.Fake, id string, handler http.HandlerFunc, opts ...httplock.Option) *httptest.ResponseRecorder {
+// serve sends POST /orders/{id} through the middleware to handler. The id "free" takes no lock.
+func serve(
+	ctx context.Context, f *fakelock.Fake, id string, handler http.HandlerFunc, opts ...httplock.Option,
+) *httptest.ResponseRecorder {
 	locked := httplock.Middleware(func(r *http.Request) redlock.Locker {
 		if r.PathValue("id") == "free" {
 			return nil
@@ -90,12 +92,12 @@ func TestWithWaiting_WaitsForLock(t *testing.T) {
 	})
 }
 
-// An answer may reach the client before the lock is released, and its next request comes at once.
+// A response can reach the client before the lock is released, so its next request must wait briefly.
 func TestWithWait_BoundsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
 		for _, test := range []struct {
-			freed  time.Duration // after the request has come
+			freed  time.Duration // after the request arrives
 			opts   []httplock.Option
 			status int
 			took   time.Duration
@@ -121,7 +123,7 @@ func TestWithWait_BoundsWait(t *testing.T) {
 	})
 }
 
-// The wait is for locks that are held: masters that are far away have the time that they need.
+// The wait limit applies to contention, not to round trips.
 func TestMiddleware_ToleratesHighLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fakelock.New(t)
@@ -167,13 +169,13 @@ func TestMiddleware_NoQuorum(t *testing.T) {
 		t.Errorf("status %d %v", w.Code, w.Header())
 	}
 	wantLogged(`level=WARN msg="httplock: a request was not served" method=POST path=/orders/7 status=503 error="redlock: acquire`)
-	serve(t.Context(), f, "7", never, logged, httplock.WithStatus(http.StatusServiceUnavailable)) // that is for locks that are held
+	serve(t.Context(), f, "7", never, logged, httplock.WithStatus(http.StatusServiceUnavailable)) // only affects contention
 	wantLogged("status=503")
 	gone, leave := context.WithCancel(t.Context())
 	leave()
 	serve(gone, f, "7", never, logged)
 	if log.Len() > 0 {
-		t.Errorf("logged of a client that has gone: %s", log.String())
+		t.Errorf("logged for a disconnected client: %s", log.String())
 	}
 	_ = f.Client().Close()
 	if w := serve(t.Context(), f, "7", never); w.Code != http.StatusServiceUnavailable {
@@ -181,7 +183,7 @@ func TestMiddleware_NoQuorum(t *testing.T) {
 	}
 }
 
-// Whoever makes a mistake gets to know it: the sender by the answer, the programmer by the log.
+// A client's mistake is reported in the response, and a programming error in the log.
 func TestMiddleware_InvalidLock(t *testing.T) {
 	f := fakelock.New(t)
 	var none *redlock.Client
@@ -231,7 +233,8 @@ func TestMiddleware_RefusalsHideInternals(t *testing.T) {
 	responses = append(responses, serve(t.Context(), f, "7", created))
 	for i, status := range []int{http.StatusConflict, http.StatusBadRequest, http.StatusServiceUnavailable} {
 		text := responses[i].Body.String()
-		if responses[i].Code != status || !strings.HasSuffix(text, ".\n") || regexp.MustCompile("(?i)lock|order:|master|acquire").MatchString(text) {
+		if responses[i].Code != status || !strings.HasSuffix(text, ".\n") ||
+			regexp.MustCompile("(?i)lock|order:|master|acquire").MatchString(text) {
 			t.Errorf("%d %q, want %d and a sentence without technical terms", responses[i].Code, text, status)
 		}
 	}
@@ -272,7 +275,7 @@ func TestMiddleware_ReleasesOnPanic(t *testing.T) {
 	f := fakelock.New(t)
 	func() {
 		defer func() {
-			if p := recover(); p != http.ErrAbortHandler { //nolint:errorlint // what is recovered is no error yet
+			if p := recover(); p != http.ErrAbortHandler { //nolint:errorlint // identity is intended
 				t.Errorf("recovered %v", p)
 			}
 		}()

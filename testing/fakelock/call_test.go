@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// told returns the calls, each in one line without its error's details.
+// callSummaries returns one line per call, with each error reduced to its sentinel.
 func callSummaries(fake *fakelock.Fake) (lines []string) {
 	for _, c := range fake.Calls() {
 		for _, class := range []error{redlock.ErrNotAcquired, redlock.ErrReleased, redlock.ErrLeaseLost, redlock.ErrInvalid} {
@@ -33,7 +33,7 @@ func wantCalls(t *testing.T, fake *fakelock.Fake, want ...string) {
 	}
 }
 
-// What the code asked for is one call each, however many messages that took.
+// An API call is recorded once, however many requests it sends.
 func TestCalls_RecordsEachOnce(t *testing.T) {
 	fake := fakelock.New(t)
 	c, ctx := fake.Client(), t.Context()
@@ -54,21 +54,22 @@ func TestCalls_RecordsEachOnce(t *testing.T) {
 	_, _ = c.Group(nil).TryAcquire(ctx)
 	wantCalls(t, fake,
 		`TryAcquire mutex "taken": not acquired`,
-		`TryAcquire group "a,b": ok`, `Extend group "a,b": ok`, `Verify group "a,b": ok`, `Release group "a,b": ok`, `Release group "a,b": lease released`,
+		`TryAcquire group "a,b": ok`, `Extend group "a,b": ok`, `Verify group "a,b": ok`,
+		`Release group "a,b": ok`, `Release group "a,b": lease released`,
 		`TryAcquire semaphore "s" of 2: ok`, `Release semaphore "s" of 2: ok`,
-		`TryAcquire writer "rw": ok`, `Downgrade writer "rw": ok`, `Release writer "rw": ok`, `TryAcquire reader "rw": ok`, `Release reader "rw": ok`,
+		`TryAcquire writer "rw": ok`, `Downgrade writer "rw": ok`, `Release writer "rw": ok`,
+		`TryAcquire reader "rw": ok`, `Release reader "rw": ok`,
 		`Acquire mutex "": invalid`, `TryAcquire mutex "": invalid`,
 	)
 	fake.ClearCalls()
 	wantCalls(t, fake)
 }
 
-// What the client and the fake do by themselves is not listed.
 func TestCalls_OmitsInternalCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		_ = redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error {
-			time.Sleep(time.Minute) // it extends itself
+			time.Sleep(time.Minute) // spans several renewals
 			fake.Lose("x")
 			return nil
 		})
@@ -96,7 +97,7 @@ func TestCalls_RecordsTiming(t *testing.T) {
 	})
 }
 
-// A call that ends after ClearCalls does not come back.
+// A cleared call does not reappear when it returns.
 func TestClearCalls_DropsPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
@@ -120,8 +121,10 @@ func TestCalls_RecordsEffectiveOptions(t *testing.T) {
 	l := tryAcquire(t, c.Mutex("x"))
 	_ = l.Extend(t.Context(), time.Hour)
 	release(t, l)
-	release(t, tryAcquire(t, c.Mutex("x", redlock.WithTTL(changed.TTL), redlock.WithWait(changed.Wait), redlock.WithRetry(redlock.RetryPolicy{Attempts: changed.Attempts}),
-		redlock.WithAutoExtend(true), redlock.WithExtendInterval(changed.ExtendInterval), redlock.WithMaxHold(changed.MaxHold), redlock.WithMinHold(changed.MinHold),
+	release(t, tryAcquire(t, c.Mutex("x", redlock.WithTTL(changed.TTL), redlock.WithWait(changed.Wait),
+		redlock.WithRetry(redlock.RetryPolicy{Attempts: changed.Attempts}),
+		redlock.WithAutoExtend(true), redlock.WithExtendInterval(changed.ExtendInterval),
+		redlock.WithMaxHold(changed.MaxHold), redlock.WithMinHold(changed.MinHold),
 		redlock.WithFair(true), redlock.WithFenceIdleTTL(0))))
 	release(t, tryAcquire(t, c.Semaphore("s", 4)))
 	extended, semaphore := defaults, defaults
@@ -147,4 +150,23 @@ func TestCalls_Concurrent(t *testing.T) {
 			t.Errorf("%d calls, want 100", n)
 		}
 	})
+}
+
+func TestFake_TracksHandover(t *testing.T) {
+	f := fakelock.New(t)
+	m := f.Client().Mutex("export")
+	first, _ := m.Acquire(t.Context()) // Resume fails if either of these does
+	handle, _ := first.Detach(t.Context())
+	second, err := m.Resume(t.Context(), handle)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Lose("export")
+	if cause := context.Cause(second.Context()); !errors.Is(cause, redlock.ErrLeaseLost) {
+		t.Errorf("cause after Lose: %v", cause)
+	}
+	recorded := func(c fakelock.Call, method string) bool { return c.Method == method }
+	if !slices.EqualFunc(f.Calls(), []string{"Acquire", "Detach", "Resume"}, recorded) {
+		t.Errorf("calls: %v", f.Calls())
+	}
 }

@@ -11,30 +11,28 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// t takes the place of the test's *testing.T, which examples do not have.
+// t stands in for the *testing.T of the enclosing test.
 var (
 	example            = &recorder{}
 	t       testing.TB = example
 )
-
-var ctx = context.Background()
 
 func Example() {
 	fake := fakelock.New(t)
 	seat := fake.Client().Mutex("seat:A1") // in the code under test
 
 	fake.Hold("seat:A1")
-	_, err := seat.TryAcquire(ctx)
-	fmt.Println("held by somebody else:", errors.Is(err, redlock.ErrNotAcquired))
+	_, err := seat.TryAcquire(t.Context())
+	fmt.Println("held elsewhere:", errors.Is(err, redlock.ErrNotAcquired))
 
 	fake.Free("seat:A1")
-	lease, err := seat.TryAcquire(ctx)
+	lease, err := seat.TryAcquire(t.Context())
 	fmt.Println("free:", err)
 
 	fake.Lose("seat:A1")
 	fmt.Println("lost:", errors.Is(context.Cause(lease.Context()), redlock.ErrLeaseLost))
 	// Output:
-	// held by somebody else: true
+	// held elsewhere: true
 	// free: <nil>
 	// lost: true
 }
@@ -51,7 +49,7 @@ func ExampleFake_Hold() {
 		client.Semaphore("orders", 3),
 		client.RWMutex("orders").Reader(),
 	} {
-		_, err := lock.TryAcquire(ctx)
+		_, err := lock.TryAcquire(t.Context())
 		fmt.Println(errors.Is(err, redlock.ErrNotAcquired))
 	}
 	// Output:
@@ -66,13 +64,13 @@ func ExampleFake_Free() {
 	fake.Hold("orders")
 	time.AfterFunc(time.Millisecond, func() { fake.Free("orders") })
 
-	err := redlock.Do(ctx, fake.Client().Mutex("orders"), func(context.Context) error {
-		fmt.Println("it was worth the wait")
+	err := redlock.Do(t.Context(), fake.Client().Mutex("orders"), func(context.Context) error {
+		fmt.Println("acquired")
 		return nil
 	})
 	fmt.Println(err)
 	// Output:
-	// it was worth the wait
+	// acquired
 	// <nil>
 }
 
@@ -82,15 +80,16 @@ func ExampleFake_FreeAll() {
 	fake.Hold("invoices")
 	fake.FreeAll()
 
-	ran, err := redlock.TryDo(ctx, fake.Client().Group([]string{"orders", "invoices"}), func(context.Context) error { return nil })
+	group := fake.Client().Group([]string{"orders", "invoices"})
+	ran, err := redlock.TryDo(t.Context(), group, func(context.Context) error { return nil })
 	fmt.Println(ran, err)
 	// Output: true <nil>
 }
 
 func ExampleFake_Lose() {
 	fake := fakelock.New(t)
-	err := redlock.Do(ctx, fake.Client().Mutex("orders"), func(ctx context.Context) error {
-		fake.Lose("orders") // while the code under test is at work
+	err := redlock.Do(t.Context(), fake.Client().Mutex("orders"), func(ctx context.Context) error {
+		fake.Lose("orders") // while the code under test is running
 		<-ctx.Done()
 		return ctx.Err()
 	})
@@ -100,7 +99,8 @@ func ExampleFake_Lose() {
 
 func ExampleFake_Calls() {
 	fake := fakelock.New(t)
-	_ = redlock.Do(ctx, fake.Client().Mutex("orders", redlock.WithTTL(time.Minute)), func(context.Context) error { return nil })
+	orders := fake.Client().Mutex("orders", redlock.WithTTL(time.Minute))
+	_ = redlock.Do(t.Context(), orders, func(context.Context) error { return nil })
 
 	for _, call := range fake.Calls() {
 		fmt.Println(call, "with a TTL of", call.Options.TTL)
@@ -112,13 +112,13 @@ func ExampleFake_Calls() {
 
 func ExampleFake_ClearCalls() {
 	fake := fakelock.New(t)
-	_, _ = redlock.TryDo(ctx, fake.Client().Mutex("set up"), func(context.Context) error { return nil })
+	_, _ = redlock.TryDo(t.Context(), fake.Client().Mutex("set up"), func(context.Context) error { return nil })
 	fake.ClearCalls()
 	fmt.Println(len(fake.Calls()))
 	// Output: 0
 }
 
-// If a waiter gives up during an outage, it blocks the next ones for a while, as in production.
+// A waiter that gives up during an outage blocks the queue for a while, as in production.
 func ExampleFake_ResetQueues() {
 	fake := fakelock.New(t)
 	orders := fake.Client().Mutex("orders", redlock.WithFair(true), redlock.WithWait(20*time.Millisecond))
@@ -126,17 +126,17 @@ func ExampleFake_ResetQueues() {
 	for i := range 3 {
 		fake.Node(i).Delay(15 * time.Millisecond)
 	}
-	_, err := orders.Acquire(ctx)
+	_, err := orders.Acquire(t.Context())
 	fmt.Println(errors.Is(err, redlock.ErrWaitExpired))
 	for i := range 3 {
-		fake.Node(i).Stop() // so they do not learn that it has given up
+		fake.Node(i).Stop() // the request to leave the queue is lost
 		fake.Node(i).Delay(0)
 		fake.Node(i).Start()
 	}
 	fake.Free("orders")
 
 	fake.ResetQueues("orders")
-	ran, err := redlock.TryDo(ctx, orders, func(context.Context) error { return nil })
+	ran, err := redlock.TryDo(t.Context(), orders, func(context.Context) error { return nil })
 	fmt.Println(ran, err)
 	// Output:
 	// true
@@ -149,14 +149,14 @@ func ExampleNode_Stop() {
 	work := func(context.Context) error { return nil }
 
 	fake.Node(0).Stop()
-	fmt.Println("one of three is down:", redlock.Do(ctx, orders, work))
+	fmt.Println("one of three is down:", redlock.Do(t.Context(), orders, work))
 
 	fake.Node(1).Stop()
-	_, err := redlock.TryDo(ctx, orders, work)
-	fmt.Println("two are: no quorum:", errors.Is(err, redlock.ErrNoQuorum))
+	_, err := redlock.TryDo(t.Context(), orders, work)
+	fmt.Println("two are down, no quorum:", errors.Is(err, redlock.ErrNoQuorum))
 	// Output:
 	// one of three is down: <nil>
-	// two are: no quorum: true
+	// two are down, no quorum: true
 }
 
 func ExampleNode_Start() {
@@ -169,9 +169,9 @@ func ExampleNode_Start() {
 			fake.Node(i).Start()
 		}
 	})
-	// Acquire waits until an outage is over, as it waits for a holder.
+	// Acquire waits out an outage just as it waits for a holder.
 	orders := fake.Client().Mutex("orders", redlock.WithRetry(redlock.RetryPolicy{Delay: 5 * time.Millisecond}))
-	fmt.Println(redlock.Do(ctx, orders, func(context.Context) error { return nil }))
+	fmt.Println(redlock.Do(t.Context(), orders, func(context.Context) error { return nil }))
 	// Output: <nil>
 }
 
@@ -180,7 +180,7 @@ func ExampleNode_Drop() {
 	fake.Node(0).Drop()
 	fake.Node(1).Drop()
 	start := time.Now()
-	_, err := fake.Client().Mutex("orders").TryAcquire(ctx)
+	_, err := fake.Client().Mutex("orders").TryAcquire(t.Context())
 	fmt.Println(errors.Is(err, redlock.ErrNoQuorum), "after the node timeout:", time.Since(start) >= 20*time.Millisecond)
 	// Output: true after the node timeout: true
 }
@@ -191,33 +191,33 @@ func ExampleNode_Delay() {
 		fake.Node(i).Delay(5 * time.Millisecond)
 	}
 	start := time.Now()
-	_, err := redlock.TryDo(ctx, fake.Client().Mutex("orders"), func(context.Context) error { return nil })
+	_, err := redlock.TryDo(t.Context(), fake.Client().Mutex("orders"), func(context.Context) error { return nil })
 	fmt.Println(err, "after two round trips:", time.Since(start) >= 10*time.Millisecond)
 	// Output: <nil> after two round trips: true
 }
 
 func ExampleNode_Wipe() {
 	fake := fakelock.New(t)
-	lease, _ := fake.Client().Mutex("orders").Acquire(ctx)
+	lease, _ := fake.Client().Mutex("orders").Acquire(t.Context())
 
 	fake.Node(0).Wipe()
-	fmt.Println("one of three has forgotten the lease:", lease.Verify(ctx))
+	fmt.Println("one of three is wiped:", lease.Verify(t.Context()))
 
 	fake.Node(1).Wipe()
-	fmt.Println("two have: it is lost:", errors.Is(lease.Verify(ctx), redlock.ErrLeaseLost))
+	fmt.Println("two are wiped, lease lost:", errors.Is(lease.Verify(t.Context()), redlock.ErrLeaseLost))
 	// Output:
-	// one of three has forgotten the lease: <nil>
-	// two have: it is lost: true
+	// one of three is wiped: <nil>
+	// two are wiped, lease lost: true
 }
 
-// Leases are safe only if the speed of all clocks differs by less than the drift factor.
+// Leases are safe only while clock rates differ by less than the drift factor.
 func ExampleNode_ClockRate() {
 	fake := fakelock.New(t)
-	lease, _ := fake.Client().Mutex("orders", redlock.WithTTL(10*time.Second)).Acquire(ctx)
+	lease, _ := fake.Client().Mutex("orders", redlock.WithTTL(10*time.Second)).Acquire(t.Context())
 
-	fake.Node(0).ClockRate(1_000_000) // 10 s are over in 10 µs
+	fake.Node(0).ClockRate(1_000_000) // 10 s pass in 10 µs
 	fake.Node(1).ClockRate(1_000_000)
-	for lease.Verify(ctx) == nil {
+	for lease.Verify(t.Context()) == nil {
 		continue
 	}
 	fmt.Println(errors.Is(context.Cause(lease.Context()), redlock.ErrLeaseLost))

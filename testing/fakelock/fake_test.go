@@ -13,12 +13,11 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// The same schedule has the same results as on real masters, to the instant: in a bubble, time is exact.
 func TestFake_ExpiresLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := fakelock.New(t).Client().Mutex("x", redlock.WithTTL(50*time.Millisecond))
 		l := tryAcquire(t, x)
-		time.Sleep(47 * time.Millisecond) // less than the TTL by the drift that is allowed for
+		time.Sleep(47 * time.Millisecond) // the TTL minus the drift allowance
 		if err := context.Cause(l.Context()); err != nil {
 			t.Errorf("over early: %v", err)
 		}
@@ -30,7 +29,6 @@ func TestFake_ExpiresLease(t *testing.T) {
 	})
 }
 
-// Work that takes longer than the lease keeps it, and takes no time where time costs nothing.
 func TestFake_RenewsLease(t *testing.T) {
 	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		d := elapsed(func() {
@@ -48,7 +46,6 @@ func TestFake_RenewsLease(t *testing.T) {
 	})
 }
 
-// The controls may be used from anywhere, while the code is at work.
 func TestFake_ConcurrentUse(t *testing.T) {
 	fake := fakelock.New(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -85,7 +82,6 @@ func TestFake_ConcurrentUse(t *testing.T) {
 	wantFree(t, fake.Client().Mutex("x"))
 }
 
-// Fakes do not meet, whatever names their tests lock.
 func TestFake_IsolatesParallelTests(t *testing.T) {
 	for i := range 8 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
@@ -107,7 +103,7 @@ func TestLeakCheck_ReportsHeldLeases(t *testing.T) {
 		leaks string
 	}{
 		"forgotten": {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")) }, `"x"`},
-		"of a short life": {func(r *recorder, c *redlock.Client) {
+		"short TTL": {func(r *recorder, c *redlock.Client) {
 			tryAcquire(r, c.Mutex("x", redlock.WithTTL(50*time.Millisecond)))
 		}, `"x"`},
 		"one of several": {func(r *recorder, c *redlock.Client) {
@@ -115,7 +111,7 @@ func TestLeakCheck_ReportsHeldLeases(t *testing.T) {
 			release(r, a)
 			release(r, b)
 		}, `"x,y"`},
-		"of a worker that nobody stops": {func(_ *recorder, c *redlock.Client) {
+		"worker never stopped": {func(_ *recorder, c *redlock.Client) {
 			go func() {
 				_ = redlock.Do(context.Background(), c.Mutex("x"), func(ctx context.Context) error { <-ctx.Done(); return nil })
 			}()
@@ -127,9 +123,9 @@ func TestLeakCheck_ReportsHeldLeases(t *testing.T) {
 			l := tryAcquire(r, c.Mutex("x"))
 			r.Cleanup(func() { release(r, l) })
 		}, ""},
-		"over":                        {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); time.Sleep(time.Minute) }, ""},
-		"of a client that was closed": {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); _ = c.Close() }, ""},
-		"of a worker that takes a moment to end": {func(r *recorder, c *redlock.Client) {
+		"expired":       {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); time.Sleep(time.Minute) }, ""},
+		"client closed": {func(r *recorder, c *redlock.Client) { tryAcquire(r, c.Mutex("x")); _ = c.Close() }, ""},
+		"worker stops slowly": {func(r *recorder, c *redlock.Client) {
 			ctx, cancel := context.WithCancel(context.Background())
 			r.Cleanup(cancel)
 			go func() {
@@ -151,13 +147,13 @@ func TestLeakCheck_ReportsHeldLeases(t *testing.T) {
 					r.wantFailed(t, "fakelock: "+tt.leaks+" was locked at ", "_test.go:", "WithLeakCheck(false)")
 				}
 				record(func(r *recorder) { tt.test(r, fakelock.New(r, fakelock.WithLeakCheck(false)).Client()) }).wantPassed(t)
-				time.Sleep(time.Second) // for the workers, which have to end in the bubble
+				time.Sleep(time.Second) // let the workers exit
 			})
 		})
 	}
 }
 
-// It has released nothing, and what it has to say comes first.
+// A test that aborts cannot release its leases, and leak reports would obscure the real failure.
 func TestLeakCheck_SkipsFailedTest(t *testing.T) {
 	record(func(r *recorder) {
 		tryAcquire(r, fakelock.New(r).Client().Mutex("x"))
@@ -165,7 +161,7 @@ func TestLeakCheck_SkipsFailedTest(t *testing.T) {
 	}).wantFailed(t, "the price is wrong")
 }
 
-// Whatever is under way when the test ends, the bubble ends too, and at once.
+// Cleanup takes no virtual time and leaves no goroutine behind, whatever is in flight.
 func TestFake_CleansUpImmediately(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, fake *fakelock.Fake){
 		"nothing was done":    func(*testing.T, *fakelock.Fake) {},
@@ -174,17 +170,17 @@ func TestFake_CleansUpImmediately(t *testing.T) {
 			t.Helper()
 			tryAcquire(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
 		},
-		"somebody waits": func(t *testing.T, fake *fakelock.Fake) {
+		"active waiter": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
 			fake.Hold("x")
 			go func() {
 				if _, err := fake.Client().Mutex("x").Acquire(context.Background()); !errors.Is(err, redlock.ErrClosed) {
-					t.Errorf("the one who waited: %v", err)
+					t.Errorf("waiter: %v", err)
 				}
 			}()
 			time.Sleep(time.Minute)
 		},
-		"somebody has waited": func(t *testing.T, fake *fakelock.Fake) {
+		"past waiter": func(t *testing.T, fake *fakelock.Fake) {
 			t.Helper()
 			fake.Hold("x")
 			_, _ = fake.Client().Mutex("x", redlock.WithWait(time.Second)).Acquire(t.Context())
@@ -210,7 +206,7 @@ func TestFake_CleansUpImmediately(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var start time.Time
-				t.Cleanup(func() { // after that of the fake
+				t.Cleanup(func() { // runs after the fake's cleanup
 					if d := time.Since(start); d != 0 {
 						t.Errorf("the end took %v", d)
 					}
@@ -222,7 +218,7 @@ func TestFake_CleansUpImmediately(t *testing.T) {
 	}
 }
 
-// The process would crash, or hang, without a word about the reason.
+// Without the check, the process would crash or hang with no explanation.
 func TestFake_DetectsBubbleMismatch(t *testing.T) {
 	t.Run("made inside for a test outside", func(t *testing.T) {
 		record(func(outside *recorder) {

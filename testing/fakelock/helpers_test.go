@@ -13,9 +13,9 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// recorder is a testing.TB that remembers how a test of somebody else would have ended.
+// recorder is a testing.TB that records failures instead of reporting them.
 type recorder struct {
-	testing.TB // none: what a fake does not need is not there
+	testing.TB // nil; only the methods below are called
 
 	mu       sync.Mutex
 	failed   bool
@@ -27,7 +27,7 @@ type recorder struct {
 func record(test func(r *recorder)) *recorder {
 	r := &recorder{}
 	done := make(chan struct{})
-	go func() { // which Fatal ends
+	go func() { // Fatal calls runtime.Goexit
 		defer close(done)
 		defer r.runCleanups()
 		test(r)
@@ -36,7 +36,6 @@ func record(test func(r *recorder)) *recorder {
 	return r
 }
 
-// end runs the cleanups.
 func (r *recorder) runCleanups() {
 	for len(r.cleanups) > 0 {
 		last := len(r.cleanups) - 1
@@ -46,8 +45,9 @@ func (r *recorder) runCleanups() {
 	}
 }
 
-func (r *recorder) Helper()          {}
-func (r *recorder) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
+func (r *recorder) Context() context.Context { return context.Background() }
+func (r *recorder) Helper()                  {}
+func (r *recorder) Cleanup(f func())         { r.cleanups = append(r.cleanups, f) }
 
 func (r *recorder) Failed() bool {
 	r.mu.Lock()
@@ -80,7 +80,7 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// wantFailed checks that the test failed, once, with a message that has all parts.
+// wantFailed checks that the test failed with exactly one message, which contains all parts.
 func (r *recorder) wantFailed(t *testing.T, parts ...string) {
 	t.Helper()
 	if !r.Failed() || len(r.log) != 1 {
@@ -94,7 +94,7 @@ func (r *recorder) wantFailed(t *testing.T, parts ...string) {
 	}
 }
 
-// wantPassed checks that the test has nothing to say.
+// wantPassed checks that the test passed without logging.
 func (r *recorder) wantPassed(t *testing.T) {
 	t.Helper()
 	if r.Failed() || len(r.log) > 0 {
@@ -122,7 +122,7 @@ func release(t testing.TB, l *redlock.Lease) {
 	}
 }
 
-// wantTaken checks that somebody has the lock.
+// wantHeld checks that TryAcquire fails because of contention.
 func wantHeld(t testing.TB, l redlock.Locker) {
 	t.Helper()
 	_, err := l.TryAcquire(context.Background())
@@ -131,13 +131,13 @@ func wantHeld(t testing.TB, l redlock.Locker) {
 	}
 }
 
-// wantFree checks that nobody has the lock.
+// wantFree checks that l can be acquired and released.
 func wantFree(t testing.TB, l redlock.Locker) {
 	t.Helper()
 	release(t, tryAcquire(t, l))
 }
 
-// wantLost checks that the lease is over because it was lost.
+// wantLost checks that l ended with ErrLeaseLost.
 func wantLost(t testing.TB, l *redlock.Lease) {
 	t.Helper()
 	if cause := context.Cause(l.Context()); !errors.Is(cause, redlock.ErrLeaseLost) || l.Validity() != 0 {
@@ -145,7 +145,7 @@ func wantLost(t testing.TB, l *redlock.Lease) {
 	}
 }
 
-// took returns how long f took.
+// elapsed returns how long f takes.
 func elapsed(f func()) time.Duration {
 	start := time.Now()
 	f()

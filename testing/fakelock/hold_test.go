@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// kinds are the ways to lock by the name x.
+// kinds constructs each kind of lock on the name "x".
 var kinds = map[string]func(c *redlock.Client) redlock.Locker{
 	"mutex":           func(c *redlock.Client) redlock.Locker { return c.Mutex("x") },
 	"fair mutex":      func(c *redlock.Client) redlock.Locker { return c.Mutex("x", redlock.WithFair(true)) },
@@ -40,7 +40,7 @@ func TestHold_BlocksUntilFree(t *testing.T) {
 	}
 }
 
-// The error is that of a lock that another client has, on real masters: who looks at the votes finds what is there.
+// The error carries the same votes as contention on real masters.
 func TestHold_ReturnsRealError(t *testing.T) {
 	fake := fakelock.New(t, fakelock.WithNodes(5))
 	fake.Hold("x")
@@ -60,10 +60,13 @@ func TestHold_ReturnsRealError(t *testing.T) {
 	}
 }
 
-// Somebody who has a lock keeps it: whatever the time, the waiters, and the masters that forget.
+// A hold outlasts its blockers' TTL and the loss of a master's data.
 func TestHold_NeverExpires(t *testing.T) {
 	for kind, lock := range kinds {
 		t.Run(kind, func(t *testing.T) {
+			if testing.Short() && kind != "mutex" {
+				t.Skip("simulating minutes of waiting is too slow for -short")
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				fake := fakelock.New(t)
@@ -117,7 +120,7 @@ func TestHold_TakesOverAfterRelease(t *testing.T) {
 	}
 }
 
-// While the code reads, somebody else waits to write: that keeps new readers out, and no longer than until Free.
+// While a reader holds the lock, Hold queues a writer, which Free must remove.
 func TestFree_ReadmitsReaders(t *testing.T) {
 	fake := fakelock.New(t)
 	readers := fake.Client().RWMutex("x").Reader()
@@ -157,7 +160,6 @@ func TestHold_Idempotent(t *testing.T) {
 	}
 }
 
-// A name is held whatever the masters do, and by the key that the client's options make of it.
 func TestHold_SurvivesOutageWithAnyPrefix(t *testing.T) {
 	for _, prefix := range []string{"", "lock", "shop:prod"} {
 		fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithKeyPrefix(prefix)))
@@ -178,12 +180,11 @@ func TestHold_SurvivesOutageWithAnyPrefix(t *testing.T) {
 	}
 }
 
-// The order in which waiters come in is that of production.
 func TestFree_WakesWaitersInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
-		var order []int // whoever writes it has the lock
+		var order []int // guarded by the lock
 		for i := range 5 {
 			go func() {
 				_ = redlock.Do(t.Context(), fake.Client().Mutex("x", redlock.WithFair(true)), func(context.Context) error {
@@ -202,7 +203,7 @@ func TestFree_WakesWaitersInOrder(t *testing.T) {
 	})
 }
 
-// A waiter whose end the masters were not told of is in the way until its heartbeat has run out, or its queue is reset.
+// A waiter that could not leave the queue blocks it until its heartbeat expires or the queue is reset.
 func TestResetQueues_RemovesAbandonedWaiters(t *testing.T) {
 	for kind, lock := range map[string]func(c *redlock.Client) redlock.Locker{
 		"fair mutex": kinds["fair mutex"],
@@ -240,12 +241,11 @@ func TestResetQueues_RemovesAbandonedWaiters(t *testing.T) {
 	}
 }
 
-// Only the abandoned are forgotten for good.
 func TestResetQueues_KeepsOrderOfLiveWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		fake.Hold("x")
-		var order []int // whoever writes it has the lock
+		var order []int // guarded by the lock
 		for i := range 3 {
 			go func() {
 				_ = redlock.Do(t.Context(), fake.Client().Semaphore("x", 1), func(context.Context) error {
@@ -318,5 +318,41 @@ func TestFreeAll_CostsNoMoreThanLocking(t *testing.T) {
 	both := testing.AllocsPerRun(5, func() { use(); fake.FreeAll() })
 	if both > 2*locking {
 		t.Errorf("%v allocations for locking, %v more for FreeAll", locking, both-locking)
+	}
+}
+
+func TestList_IncludesHold(t *testing.T) {
+	f := fakelock.New(t)
+	wantNames := func(want ...string) {
+		t.Helper()
+		locks, err := f.Client().List(t.Context(), "order:?")
+		var got []string
+		for _, l := range locks {
+			got = append(got, l.Name)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("List = %q, %v; want %q", got, err, want)
+		}
+	}
+	defer release(t, tryAcquire(t, f.Client().Semaphore("order:1", 2)))
+	f.Hold("order:2")
+	f.Hold("order:33")
+	f.Node(0).Stop()
+	wantNames("order:1", "order:2")
+	f.Free("order:2")
+	wantNames("order:1")
+	wantFree(t, f.Client().Mutex("order:2"))
+}
+
+func TestHold_LogsUnusedName(t *testing.T) {
+	r := record(func(r *recorder) {
+		fake := fakelock.New(r)
+		fake.Hold("a,b")
+		fake.Hold("a")
+		wantHeld(t, fake.Client().Group([]string{"b", "a"}))
+	})
+	const want = `fakelock: Hold("a,b"): nobody has asked for that name; the code has asked for ["a" "b"]`
+	if r.Failed() || len(r.log) != 1 || r.log[0] != want {
+		t.Errorf("failed: %v, log %q", r.Failed(), r.log)
 	}
 }

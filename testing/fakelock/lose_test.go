@@ -15,7 +15,9 @@ func TestLose_EndsEveryLease(t *testing.T) {
 	fake := fakelock.New(t)
 	c := fake.Client()
 	exclusive, group := tryAcquire(t, c.Mutex("x")), tryAcquire(t, c.Group([]string{"y", "z"}))
-	permits := []*redlock.Lease{tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("y", 3))}
+	permits := []*redlock.Lease{
+		tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("x", 3)), tryAcquire(t, c.Semaphore("y", 3)),
+	}
 	readers := []*redlock.Lease{tryAcquire(t, c.RWMutex("x").Reader()), tryAcquire(t, c.RWMutex("x").Reader())}
 	other := tryAcquire(t, c.Mutex("xx"))
 
@@ -47,7 +49,6 @@ func TestLose_EndsDowngradedLease(t *testing.T) {
 	wantFree(t, rw.Writer())
 }
 
-// What a lease is lost by need not be the reason why the masters cannot be reached.
 func TestLose_IgnoresNodeFaults(t *testing.T) {
 	for name, inject := range map[string]func(n *fakelock.Node){
 		"nothing": func(*fakelock.Node) {},
@@ -71,7 +72,7 @@ func TestLose_IgnoresNodeFaults(t *testing.T) {
 	}
 }
 
-// The function that Do runs sees the loss, and Do tells it, whatever the function returns.
+// Both the callback and the caller of Do see the loss, whatever the callback returns.
 func TestLose_ReportedByDo(t *testing.T) {
 	fake := fakelock.New(t)
 	for _, result := range []error{nil, errors.New("half done")} {
@@ -88,7 +89,7 @@ func TestLose_ReportedByDo(t *testing.T) {
 	}
 }
 
-// Somebody else has taken over: the lease is lost, and the name is not free.
+// Hold followed by Lose simulates a takeover by another process.
 func TestLose_KeepsHold(t *testing.T) {
 	fake := fakelock.New(t)
 	l := tryAcquire(t, fake.Client().Mutex("x"))
@@ -102,7 +103,7 @@ func TestLose_KeepsHold(t *testing.T) {
 	wantHeld(t, fake.Client().Mutex("x"))
 }
 
-// A slip in the name would be hard to find otherwise.
+// A misspelled name would otherwise be hard to find.
 func TestLose_LogsUnknownName(t *testing.T) {
 	r := record(func(r *recorder) {
 		fake := fakelock.New(r)
@@ -110,19 +111,8 @@ func TestLose_LogsUnknownName(t *testing.T) {
 		fake.Lose("sead:A1")
 		release(r, l)
 	})
-	if r.Failed() || len(r.log) != 1 || r.log[0] != `fakelock: Lose("sead:A1"): there is no lease of that name; there are leases of ["seat:A1"]` {
-		t.Errorf("failed: %v, log %q", r.Failed(), r.log)
-	}
-}
-
-func TestHold_LogsUnusedName(t *testing.T) {
-	r := record(func(r *recorder) {
-		fake := fakelock.New(r)
-		fake.Hold("a,b")
-		fake.Hold("a")
-		wantHeld(t, fake.Client().Group([]string{"b", "a"}))
-	})
-	if r.Failed() || len(r.log) != 1 || r.log[0] != `fakelock: Hold("a,b"): nobody has asked for that name; the code has asked for ["a" "b"]` {
+	const want = `fakelock: Lose("sead:A1"): there is no lease of that name; there are leases of ["seat:A1"]`
+	if r.Failed() || len(r.log) != 1 || r.log[0] != want {
 		t.Errorf("failed: %v, log %q", r.Failed(), r.log)
 	}
 }

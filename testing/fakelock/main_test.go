@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(suite{m}) }
 
-// suite ends what stands for the test of the examples, when these have run.
+// suite runs the examples' cleanups before goleak looks for leaked goroutines.
 type suite struct{ *testing.M }
 
 func (s suite) Run() int {

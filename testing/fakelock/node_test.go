@@ -12,25 +12,25 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// nodeTimeout is the default of a client whose TTL is the default.
+// nodeTimeout is the default node timeout at the default TTL.
 const nodeTimeout = 500 * time.Millisecond
 
-// bubble runs f in a bubble of its own, with a fake of 3 masters.
+// runSynctest runs f in a synctest bubble with a default fake.
 func runSynctest(t *testing.T, f func(t *testing.T, fake *fakelock.Fake)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, fakelock.New(t)) })
 }
 
-// faults are the ways to keep a master from answering, and how long a call then takes that needs its answer.
+// faults lists the ways to make a master unresponsive, with the latency of a call that needs its reply.
 var faults = map[string]struct {
 	inject, repair func(n *fakelock.Node)
 	latency        time.Duration
 }{
-	"stopped":             {(*fakelock.Node).Stop, (*fakelock.Node).Start, 0},
-	"dropped":             {(*fakelock.Node).Drop, (*fakelock.Node).Start, nodeTimeout},
-	"stopped, dropped":    {func(n *fakelock.Node) { n.Stop(); n.Drop() }, (*fakelock.Node).Start, nodeTimeout},
-	"dropped, stopped":    {func(n *fakelock.Node) { n.Drop(); n.Stop() }, (*fakelock.Node).Start, 0},
-	"slower than awaited": {func(n *fakelock.Node) { n.Delay(time.Hour) }, func(n *fakelock.Node) { n.Delay(0) }, nodeTimeout},
+	"stopped":          {(*fakelock.Node).Stop, (*fakelock.Node).Start, 0},
+	"dropped":          {(*fakelock.Node).Drop, (*fakelock.Node).Start, nodeTimeout},
+	"stopped, dropped": {func(n *fakelock.Node) { n.Stop(); n.Drop() }, (*fakelock.Node).Start, nodeTimeout},
+	"dropped, stopped": {func(n *fakelock.Node) { n.Drop(); n.Stop() }, (*fakelock.Node).Start, 0},
+	"too slow":         {func(n *fakelock.Node) { n.Delay(time.Hour) }, func(n *fakelock.Node) { n.Delay(0) }, nodeTimeout},
 }
 
 func TestNode_OutageNeedsMajority(t *testing.T) {
@@ -60,7 +60,7 @@ func TestNode_OutageNeedsMajority(t *testing.T) {
 	}
 }
 
-// What was sent to a master while it dropped everything does not come later.
+// Dropped requests are not delivered after Start.
 func TestNode_DropDiscardsRequests(t *testing.T) {
 	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		l := tryAcquire(t, fake.Client().Mutex("x"))
@@ -91,7 +91,6 @@ func TestNode_DelaySetsRoundTrip(t *testing.T) {
 	})
 }
 
-// The client's own limit counts, if it is longer than the default.
 func TestNode_DelayHonorsNodeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t, fakelock.WithNodes(1), fakelock.WithClientOptions(redlock.WithNodeTimeout(2*time.Second)))
@@ -163,7 +162,6 @@ func TestNode_RejectsInvalidArguments(t *testing.T) {
 	}
 }
 
-// A wait outlasts an outage, as in production.
 func TestNode_StartUnblocksWaiter(t *testing.T) {
 	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		for i := range 3 {

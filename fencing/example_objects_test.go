@@ -21,7 +21,7 @@ type Bucket interface {
 // ErrChanged stands for 412 Precondition Failed, and on S3 also for 409 Conflict.
 var ErrChanged = errors.New("the object has changed")
 
-// PutFenced writes an object unless a later holder has. If somebody else writes between Look and Put, it tries again.
+// PutFenced writes an object unless a later holder has. It retries if the object changes between Look and Put.
 func PutFenced(ctx context.Context, bucket Bucket, key, body string, token fencing.Token) error {
 	for {
 		version, highest, err := bucket.Look(ctx, key)

@@ -102,7 +102,7 @@ func (r *recorder) wantPassed(t *testing.T) {
 	}
 }
 
-// try acquires what must be free; nil if that failed.
+// tryAcquire acquires l, or fails the test and returns nil.
 func tryAcquire(t testing.TB, l redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.TryAcquire(context.Background())

@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// This file is the code of docs/testing.md.
+// docs/testing.md quotes parts of this file.
 
 // Payments pays invoices, each by one caller at a time.
 type Payments struct {
@@ -21,7 +21,7 @@ type Payments struct {
 	Charge func(ctx context.Context, invoice string, token fencing.Token) error // asks the bank
 }
 
-// ErrBusy means that somebody else is paying the invoice.
+// ErrBusy means that another caller is paying the invoice.
 var ErrBusy = errors.New("the invoice is being paid")
 
 // Pay charges an invoice, or returns ErrBusy at once.
@@ -36,7 +36,7 @@ func (p *Payments) Pay(ctx context.Context, invoice string) error {
 	return err
 }
 
-func TestAnInvoiceThatIsBeingPaidIsLeftAlone(t *testing.T) {
+func TestPay_ReturnsErrBusy(t *testing.T) {
 	fake := fakelock.New(t)
 	charged := 0
 	payments := &Payments{Locks: fake.Client(), Charge: func(context.Context, string, fencing.Token) error {
@@ -46,7 +46,7 @@ func TestAnInvoiceThatIsBeingPaidIsLeftAlone(t *testing.T) {
 
 	fake.Hold("invoice:42")
 	if err := payments.Pay(t.Context(), "42"); !errors.Is(err, ErrBusy) || charged != 0 {
-		t.Errorf("held by somebody else: error %v, charged %d times", err, charged)
+		t.Errorf("held elsewhere: error %v, charged %d times", err, charged)
 	}
 
 	fake.Free("invoice:42")
@@ -55,7 +55,7 @@ func TestAnInvoiceThatIsBeingPaidIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAPaymentStopsWhenItsLockIsLost(t *testing.T) {
+func TestPay_StopsOnLeaseLoss(t *testing.T) {
 	fake := fakelock.New(t)
 	payments := &Payments{Locks: fake.Client(), Charge: func(ctx context.Context, _ string, _ fencing.Token) error {
 		fake.Lose("invoice:42") // while the bank is asked
@@ -68,10 +68,10 @@ func TestAPaymentStopsWhenItsLockIsLost(t *testing.T) {
 	}
 }
 
-func TestALateWriteIsRefused(t *testing.T) {
+func TestGuard_RejectsLateWrite(t *testing.T) {
 	fake := fakelock.New(t)
 	report := fake.Client().Mutex("report")
-	guard := fencing.NewMemoryGuard() // your code may use another one, such as fencing.SQLGuard
+	guard := fencing.NewMemoryGuard() // production code might use fencing.SQLGuard
 	paused, err := report.Acquire(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestALateWriteIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnOutageIsNotTakenForSomebodyElse(t *testing.T) {
+func TestPay_ReportsOutage(t *testing.T) {
 	fake := fakelock.New(t)
 	payments := &Payments{Locks: fake.Client(), Charge: func(context.Context, string, fencing.Token) error { return nil }}
 
@@ -105,7 +105,7 @@ func TestAnOutageIsNotTakenForSomebodyElse(t *testing.T) {
 	}
 }
 
-func TestASlowBankKeepsTheInvoiceLocked(t *testing.T) {
+func TestPay_RenewsDuringSlowCharge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t) // inside the bubble, with its t
 		payments := &Payments{Locks: fake.Client(), Charge: func(ctx context.Context, _ string, _ fencing.Token) error {
@@ -126,13 +126,13 @@ func TestASlowBankKeepsTheInvoiceLocked(t *testing.T) {
 	})
 }
 
-func TestPaymentsAreServedInOrder(t *testing.T) {
+func TestFairMutex_ServesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := fakelock.New(t)
 		till := fake.Client().Mutex("till", redlock.WithFair(true))
 		fake.Hold("till")
 		var served []string
-		for _, name := range []string{"Ann", "Ben", "Cem"} {
+		for _, name := range []string{"first", "second", "third"} {
 			go func() {
 				_ = redlock.Do(t.Context(), till, func(context.Context) error {
 					served = append(served, name) // guarded by the lock
@@ -144,13 +144,13 @@ func TestPaymentsAreServedInOrder(t *testing.T) {
 		fake.Free("till")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if !slices.Equal(served, []string{"Ann", "Ben", "Cem"}) {
+		if !slices.Equal(served, []string{"first", "second", "third"}) {
 			t.Errorf("served %v", served)
 		}
 	})
 }
 
-func TestAnInvoiceIsLockedByItsNumber(t *testing.T) {
+func TestPay_LocksInvoiceNumber(t *testing.T) {
 	fake := fakelock.New(t)
 	payments := &Payments{Locks: fake.Client(), Charge: func(context.Context, string, fencing.Token) error { return nil }}
 	_ = payments.Pay(t.Context(), "42")
@@ -161,7 +161,7 @@ func TestAnInvoiceIsLockedByItsNumber(t *testing.T) {
 	}
 }
 
-func TestTheOptionsOfProductionCount(t *testing.T) {
+func TestWithClientOptions_AllowsLongMinHold(t *testing.T) {
 	fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(30*time.Second)))
 	report := fake.Client().Mutex("report", redlock.WithMinHold(10*time.Minute))
 	if ran, err := redlock.TryDo(t.Context(), report, func(context.Context) error { return nil }); !ran {

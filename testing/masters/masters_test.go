@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/testing/masters"
 )
 
-func TestOnRealMasters(t *testing.T) {
+func TestStart_ServesLocks(t *testing.T) {
 	client, err := redlock.Open(masters.Start(t, 3))
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// complete reads the arguments and the environment, and refuses what is not acceptable.
-func (o *runOptions) complete(cmd *cobra.Command, args []string) error {
+// parseArgs reads the arguments and the environment, and refuses what is not acceptable.
+func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	switch {
 	case dash == 0 || len(args) == 0:
@@ -23,31 +23,31 @@ func (o *runOptions) complete(cmd *cobra.Command, args []string) error {
 	if err := o.checkKind(cmd.Flags().Changed("permits")); err != nil {
 		return err
 	}
-	waits := !cmd.Flags().Changed("wait")
-	if err := o.find(); err != nil {
+	waitForever := !cmd.Flags().Changed("wait")
+	if err := o.load(); err != nil {
 		return err
 	}
 	switch {
 	case o.TTL < redlock.MinDuration:
-		return tooShort(o.Name("REDLOCK_TTL"), o.TTL)
+		return tooShortError(o.Name("REDLOCK_TTL"), o.TTL)
 	case o.wait < 0 || o.wait > 0 && o.wait < redlock.MinDuration:
 		return usageError("--wait %v is too short: write 0 (do not wait) or at least %v", o.wait, redlock.MinDuration)
 	case o.maxHold < 0 || o.maxHold > 0 && o.maxHold < redlock.MinDuration:
-		return tooShort("--max-hold", o.maxHold)
+		return tooShortError("--max-hold", o.maxHold)
 	case o.minHold < 0 || o.minHold > 0 && o.minHold < redlock.MinDuration:
-		return tooShort("--min-hold", o.minHold)
+		return tooShortError("--min-hold", o.minHold)
 	case o.maxHold > 0 && o.minHold > o.maxHold:
 		return usageError("--min-hold %v is longer than --max-hold %v", o.minHold, o.maxHold)
 	case o.killAfter < 0:
 		return usageError("--kill-after %v is negative", o.killAfter)
-	case o.conflict < 0 || o.conflict > 255:
-		return usageError("--conflict-exit-code %d must be 0 to 255", o.conflict)
-	case waits:
+	case o.conflictCode < 0 || o.conflictCode > 255:
+		return usageError("--conflict-exit-code %d must be 0 to 255", o.conflictCode)
+	case waitForever:
 		o.wait = -1
 	}
 	return nil
 }
 
-func tooShort(setting string, d time.Duration) error {
+func tooShortError(setting string, d time.Duration) error {
 	return usageError("%s %v is too short, the minimum is %v", setting, d, redlock.MinDuration)
 }

@@ -14,22 +14,22 @@ import (
 // child is the command: the process that redlock has started, and its descendants. child_unix.go and child_windows.go
 // implement process for each system.
 type child struct {
-	process             // as the system knows it
-	exited  chan ending // receives one
+	process                 // as the system knows it
+	exited  chan exitStatus // receives one
 }
 
-// ending is how the command ended.
-type ending struct {
-	code int            // its exit code, or exitSignal plus the number of the signal
-	by   syscall.Signal // the signal that has ended it; 0: none
+// exitStatus is how the command ended.
+type exitStatus struct {
+	code   int            // its exit code, or exitSignal plus the number of the signal
+	signal syscall.Signal // the signal that has ended it; 0: none
 }
 
 // startChild starts the command with the standard streams of this process.
 func startChild(path string, argv, env []string) (*child, error) {
-	for _, sig := range muted {
+	for _, sig := range discardedSignals {
 		signal.Notify(make(chan os.Signal, 1), sig) // nobody listens
 	}
-	c := &child{exited: make(chan ending, 1)}
+	c := &child{exited: make(chan exitStatus, 1)}
 	start := func(path string, argv []string) error {
 		return c.start(&exec.Cmd{Path: path, Args: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	}
@@ -53,9 +53,9 @@ func startChild(path string, argv, env []string) (*child, error) {
 	return c, nil
 }
 
-// catch relays signals to c. If this process was told to ignore one, as nohup(1) does with HUP, it stays ignored here
+// notifyUnlessIgnored relays signals to c. If this process was told to ignore one, as nohup(1) does with HUP, it stays ignored here
 // and in the command.
-func catch(c chan<- os.Signal, signals []os.Signal) {
+func notifyUnlessIgnored(c chan<- os.Signal, signals []os.Signal) {
 	for _, sig := range signals {
 		if !signal.Ignored(sig) {
 			signal.Notify(c, sig)

@@ -4,8 +4,8 @@ package main
 
 import "syscall"
 
-// attributes puts the command into a process group of its own. These systems cannot have it killed if redlock dies.
-func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// sysProcAttr puts the command into a process group of its own. These systems cannot have it killed if redlock dies.
+func sysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // descendants finds nothing on these systems, where only the command's own process group is tracked.
 type descendants struct{}

@@ -16,21 +16,21 @@ import (
 )
 
 var (
-	// forwarded are the signals that are passed on to the command.
-	forwarded = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
+	// terminationSignals are the signals that are passed on to the command.
+	terminationSignals = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
 
 	// userSignals are passed on to the command alone, as they would terminate children that do not handle them.
 	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
 
-	// muted are signals that must not stop or end this process while the command runs. TSTP (Ctrl-Z) would stop the
+	// discardedSignals are signals that must not stop or end this process while the command runs. TSTP (Ctrl-Z) would stop the
 	// extensions but not the command. PIPE would end redlock, without a release, if nobody reads its messages. They are
 	// caught and not ignored, as the command would ignore them too.
-	muted = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
+	discardedSignals = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
 )
 
-// endBy ends this process by a signal if users end things with it. A shell ends its script only if the command was
-// ended by INT itself. endBy returns if the signal does nothing, as for the first process of a container.
-func endBy(sig syscall.Signal) {
+// raiseSignal ends this process by a signal if users end things with it. A shell ends its script only if the command was
+// ended by INT itself. raiseSignal returns if the signal does nothing, as for the first process of a container.
+func raiseSignal(sig syscall.Signal) {
 	if !slices.Contains([]syscall.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP}, sig) || signal.Ignored(sig) || unix.Getpid() == 1 {
 		return
 	}
@@ -39,46 +39,46 @@ func endBy(sig syscall.Signal) {
 	<-time.After(time.Second) // the signal comes sooner
 }
 
-// sweepLimit is how long the rest of the group may take to end after KILL.
-const sweepLimit = time.Second
+// killTimeout is how long the rest of the group may take to end after KILL.
+const killTimeout = time.Second
 
 // process is the command's process group. Its id is that of the process that was started.
 type process struct {
-	id       int
-	stopped  atomic.Bool // it wants the terminal
-	terminal bool        // it has got the terminal
+	pid           int
+	wantsTerminal atomic.Bool // it wants the terminal
+	hasTerminal   bool        // it has got the terminal
 
 	descendants descendants
 }
 
 func (p *process) start(cmd *exec.Cmd) error {
 	p.descendants.track()
-	cmd.SysProcAttr = attributes()
+	cmd.SysProcAttr = sysProcAttr()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	p.id = cmd.Process.Pid
+	p.pid = cmd.Process.Pid
 	return cmd.Process.Release() // reap waits itself, as Wait does not report stops
 }
 
 // reap waits until the command has ended. It waits for all children. On Linux these include adopted orphans, which
 // would otherwise stay as zombies.
-func (p *process) reap() ending {
+func (p *process) reap() exitStatus {
 	for {
 		var status unix.WaitStatus
 		id, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case err != nil: // only if another part of this process has waited for it, and none does
-			return ending{code: exitFailure}
-		case id != p.id: // an orphan
+			return exitStatus{code: exitFailure}
+		case id != p.pid: // an orphan
 		case status.Stopped():
 			sig := status.StopSignal()
-			p.stopped.Store(sig == unix.SIGTTIN || sig == unix.SIGTTOU || sig == unix.SIGTSTP)
+			p.wantsTerminal.Store(sig == unix.SIGTTIN || sig == unix.SIGTTOU || sig == unix.SIGTSTP)
 		case status.Signaled():
-			return ending{exitSignal + int(status.Signal()), status.Signal()}
+			return exitStatus{exitSignal + int(status.Signal()), status.Signal()}
 		default:
-			return ending{code: status.ExitStatus()}
+			return exitStatus{code: status.ExitStatus()}
 		}
 	}
 }
@@ -86,23 +86,23 @@ func (p *process) reap() ending {
 // signal sends sig to the command's process group, or one of userSignals to the command alone.
 func (p *process) signal(sig os.Signal) {
 	if slices.Contains(userSignals, sig) {
-		deliver(p.id, sig)
+		sendSignal(p.pid, sig)
 	} else {
-		deliver(-p.id, sig)
+		sendSignal(-p.pid, sig)
 	}
 }
 
 // signalOtherGroups sends sig to the descendants that have left the command's process group.
 func (p *process) signalOtherGroups(sig os.Signal) {
 	for group := range p.descendants.groups() {
-		if group != p.id {
-			deliver(-group, sig)
+		if group != p.pid {
+			sendSignal(-group, sig)
 		}
 	}
 }
 
-// deliver sends sig to a target of kill(2). A stopped process must continue to handle it.
-func deliver(target int, sig os.Signal) {
+// sendSignal sends sig to a target of kill(2). A stopped process must continue to handle it.
+func sendSignal(target int, sig os.Signal) {
 	if number, ok := sig.(syscall.Signal); ok {
 		_ = unix.Kill(target, number) // fails if the target is gone or belongs to another user: see runLong
 		_ = unix.Kill(target, unix.SIGCONT)
@@ -121,7 +121,7 @@ func (p *process) hasLeftovers() bool {
 			break
 		}
 	}
-	if unix.Kill(-p.id, 0) == nil {
+	if unix.Kill(-p.pid, 0) == nil {
 		return true
 	}
 	for group := range p.descendants.groups() {
@@ -132,14 +132,14 @@ func (p *process) hasLeftovers() bool {
 	return false
 }
 
-// sweep kills leftover processes, waits until they are gone, and takes back the terminal. It reports whether there were
+// cleanUp kills leftover processes, waits until they are gone, and takes back the terminal. It reports whether there were
 // any. Call it only after reap has returned.
-func (p *process) sweep() (left bool) {
-	limit := time.After(sweepLimit)
+func (p *process) cleanUp() (hadLeftovers bool) {
+	limit := time.After(killTimeout)
 	ticker := time.NewTicker(time.Millisecond)
 	defer ticker.Stop()
 	for p.hasLeftovers() {
-		left = true
+		hadLeftovers = true
 		p.kill()
 		select {
 		case <-ticker.C:
@@ -148,29 +148,29 @@ func (p *process) sweep() (left bool) {
 		}
 		break
 	}
-	if p.terminal {
+	if p.hasTerminal {
 		// This process is in the background now. If it changes the terminal or writes to it, it may get TTOU, which would
 		// stop it.
 		signal.Ignore(unix.SIGTTOU)
-		giveTerminal(unix.Getpgrp(), p.id)
+		transferTerminal(unix.Getpgrp(), p.pid)
 	}
-	return left
+	return hadLeftovers
 }
 
-// foreground gives the command the terminal when it asks for it. A group in the background asks by reading from the
+// foregroundIfStopped gives the command the terminal when it asks for it. A group in the background asks by reading from the
 // terminal or changing its modes: the system stops it then. The command does not get the terminal earlier, as redlock
 // may share it with other commands of a pipeline. This also continues a command after Ctrl-Z.
-func (p *process) foreground() {
-	if p.stopped.Load() && giveTerminal(p.id, unix.Getpgrp()) {
-		p.stopped.Store(false)
-		p.terminal = true
-		_ = unix.Kill(-p.id, unix.SIGCONT)
+func (p *process) foregroundIfStopped() {
+	if p.wantsTerminal.Load() && transferTerminal(p.pid, unix.Getpgrp()) {
+		p.wantsTerminal.Store(false)
+		p.hasTerminal = true
+		_ = unix.Kill(-p.pid, unix.SIGCONT)
 	}
 }
 
-// giveTerminal moves the process group to the foreground of the terminal, if from is there now. It reports whether to
+// transferTerminal moves the process group to the foreground of the terminal, if from is there now. It reports whether to
 // is there afterwards.
-func giveTerminal(to, from int) bool {
+func transferTerminal(to, from int) bool {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false // there is no terminal

@@ -10,20 +10,20 @@ import (
 )
 
 var (
-	// forwarded are the signals that are passed on to the command.
-	forwarded   = []os.Signal{os.Interrupt, syscall.SIGTERM}
-	userSignals []os.Signal
-	muted       []os.Signal
+	// terminationSignals are the signals that are passed on to the command.
+	terminationSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
+	userSignals        []os.Signal
+	discardedSignals   []os.Signal
 )
 
-// endBy does nothing, as no signal ends a process on Windows.
-func endBy(syscall.Signal) {}
+// raiseSignal does nothing, as no signal ends a process on Windows.
+func raiseSignal(syscall.Signal) {}
 
-// passOn returns all signals, as nobody else sends them to the command.
-func passOn(signals <-chan os.Signal) <-chan os.Signal { return signals }
+// filterBroadcasts returns all signals, as nobody else sends them to the command.
+func filterBroadcasts(signals <-chan os.Signal) <-chan os.Signal { return signals }
 
 // killed is the exit code of a killed command, as if a signal had done it.
-const killed = exitSignal + uint32(syscall.SIGKILL)
+const exitKilled = exitSignal + uint32(syscall.SIGKILL)
 
 // process is the command, and a job object with it and all processes that it starts. Windows has no process groups that
 // can be killed. It ends a job when the last handle is closed, so the command dies with redlock.
@@ -42,7 +42,7 @@ func (p *process) start(cmd *exec.Cmd) error {
 		_ = windows.CloseHandle(job)
 		return err
 	}
-	if err := assign(job, cmd.Process.Pid); err != nil {
+	if err := assignToJob(job, cmd.Process.Pid); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		_ = windows.CloseHandle(job)
@@ -69,7 +69,7 @@ func newJob() (windows.Handle, error) {
 	return job, nil
 }
 
-func assign(job windows.Handle, pid int) error {
+func assignToJob(job windows.Handle, pid int) error {
 	h, err := windows.OpenProcess(windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, false, uint32(pid))
 	if err != nil {
 		return os.NewSyscallError("OpenProcess", err)
@@ -79,12 +79,12 @@ func assign(job windows.Handle, pid int) error {
 }
 
 // reap waits until the command has ended.
-func (p *process) reap() ending {
+func (p *process) reap() exitStatus {
 	state, err := p.Wait()
 	if err != nil {
-		return ending{code: exitFailure}
+		return exitStatus{code: exitFailure}
 	}
-	return ending{code: state.ExitCode()}
+	return exitStatus{code: state.ExitCode()}
 }
 
 // signal sends Ctrl-Break, the only signal for a process group on Windows.
@@ -92,7 +92,7 @@ func (p *process) signal(os.Signal) {
 	_ = windows.GenerateConsoleCtrlEvent(windows.CTRL_BREAK_EVENT, uint32(p.Pid)) // fails if there is no console
 }
 
-func (p *process) kill() { _ = windows.TerminateJobObject(p.job, killed) }
+func (p *process) kill() { _ = windows.TerminateJobObject(p.job, exitKilled) }
 
 // signalOtherGroups does nothing, as only kill reaches the whole job.
 func (p *process) signalOtherGroups(os.Signal) {}
@@ -108,13 +108,13 @@ func (p *process) hasLeftovers() bool {
 	return err == nil && info.activeProcesses > 0
 }
 
-// sweep kills what the command has left running.
-func (p *process) sweep() (left bool) {
-	left = p.hasLeftovers()
+// cleanUp kills what the command has left running.
+func (p *process) cleanUp() (hadLeftovers bool) {
+	hadLeftovers = p.hasLeftovers()
 	p.kill()
 	_ = windows.CloseHandle(p.job)
-	return left
+	return hadLeftovers
 }
 
-// foreground does nothing, as consoles have no foreground.
-func (p *process) foreground() {}
+// foregroundIfStopped does nothing, as consoles have no foreground.
+func (p *process) foregroundIfStopped() {}

@@ -23,7 +23,7 @@ func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			ready, _ := file(t, "ready")
+			ready, _ := tempPath(t, "ready")
 			script := `timeout 60 sh -c "$1" "$0" & until [ -e "$0" ]; do sleep 0.01; done; ` + tt.then
 			r := start(t, nodes, "run", "--kill-after", tt.killAfter, tt.name, "--", "sh", "-c", script,
 				ready, tt.step+`; echo $$; : >"$0"; exec sleep 60`, program(redlockName), nodes[0])
@@ -49,13 +49,13 @@ func TestRun_SparesNewSessions(t *testing.T) {
 func TestRun_SparesInheritedChildren(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 1))
-	ready, _ := file(t, "ready")
+	ready, _ := tempPath(t, "ready")
 	const script = `timeout 60 sh -c 'echo $$; : >"$0"; exec sleep 60' "$0" >"$0.pid" 2>&1 &
 		until [ -e "$0" ]; do sleep 0.01; done; cat "$0.pid"; exec "$@"`
-	r := &running{t: t, cmd: redlockCommand(nodes, "run", "--kill-after", "0", "job", "--", "true")}
+	r := &cliProcess{t: t, cmd: redlockCommand(nodes, "run", "--kill-after", "0", "job", "--", "true")}
 	r.cmd.Path, r.cmd.Args = "/bin/sh", append([]string{"sh", "-c", script, ready}, r.cmd.Args...)
 	r.cmd.Stdout, r.cmd.Stderr = &r.stdout, &r.stderr
-	r.begin()
+	r.start()
 	r.expect(0, 0, "")
 	if !killPrintedPID(r) {
 		t.Error("the inherited child was killed")
@@ -63,7 +63,7 @@ func TestRun_SparesInheritedChildren(t *testing.T) {
 }
 
 // killPrintedPID kills the process whose ID is on r's standard output and reports whether it existed.
-func killPrintedPID(r *running) bool {
+func killPrintedPID(r *cliProcess) bool {
 	r.t.Helper()
 	pid, err := strconv.Atoi(strings.TrimSpace(r.stdout.String()))
 	if err != nil {

@@ -14,59 +14,59 @@ import (
 )
 
 const (
-	// skewed is the difference at which one of two clocks must be wrong.
-	skewed = time.Second
-	// distant is a round trip for which the default node timeout is rather short.
-	distant = 100 * time.Millisecond
-	// tested is the oldest version that this library is tested with.
-	tested = 6
+	// skewThreshold is the difference at which one of two clocks must be wrong.
+	skewThreshold = time.Second
+	// latencyThreshold is a round trip for which the default node timeout is rather short.
+	latencyThreshold = 100 * time.Millisecond
+	// minMajorVersion is the oldest version that this library is minMajorVersion with.
+	minMajorVersion = 6
 )
 
-// minimalRights are the rights in docs/operations.md. A test checks that clients need no others.
-const minimalRights = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +eval +evalsha +info +ping +select " +
+// minimalACL are the rights in docs/operations.md. A test checks that clients need no others.
+const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +eval +evalsha +info +ping +select " +
 	"+publish +subscribe +unsubscribe +time +get +mget +set +del +exists +pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
 	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
 
-// rights returns the minimal rights for keys with that prefix.
-func rights(prefix string) string {
+// aclForPrefix returns the minimal aclForPrefix for keys with that prefix.
+func aclForPrefix(prefix string) string {
 	if prefix != "" {
 		prefix += ":"
 	}
-	return strings.NewReplacer("~lock:", "~"+prefix, "&lock:", "&"+prefix).Replace(minimalRights)
+	return strings.NewReplacer("~lock:", "~"+prefix, "&lock:", "&"+prefix).Replace(minimalACL)
 }
 
 // finding is one problem.
 type finding struct {
-	fails  bool // otherwise it is a warning
-	what   string
-	why    string
-	advice string
+	isFailure   bool // otherwise it is a warning
+	problem     string
+	consequence string
+	advice      string
 }
 
-// complaints are all possible problems of a master. Only its first failure is reported, as the others follow from it.
-var complaints = []struct {
+// nodeChecks are all possible problems of a master. Only its first failure is reported, as the others follow from it.
+var nodeChecks = []struct {
 	finding
 	of func(h redlock.NodeHealth) bool
 }{
 	{finding{true, "is the same server as another master", "It would vote twice, so one server alone could grant a lock.", "Give each master once."}, func(h redlock.NodeHealth) bool {
-		return says(h.Err, "same server")
+		return errorContains(h.Err, "same server")
 	}},
 	{finding{true, "is a replica", "It cannot take locks, and it may not know the latest ones of its master.", "Use masters that are independent of each other."}, func(h redlock.NodeHealth) bool {
-		return h.Role == "slave" || says(h.Err, "READONLY")
+		return h.Role == "slave" || errorContains(h.Err, "READONLY")
 	}},
 	{finding{true, "is a shard of a Redis Cluster", "Each shard has its own keys, so two of them never vote on the same lock.", "Use independent masters. A whole cluster that is up can be one master: redis+cluster://host:port."}, func(h redlock.NodeHealth) bool {
-		return errors.Is(h.Err, redisnode.ErrShard) || says(h.Err, "MOVED", "CLUSTERDOWN")
+		return errors.Is(h.Err, redisnode.ErrShard) || errorContains(h.Err, "MOVED", "CLUSTERDOWN")
 	}},
 	{finding{true, "refuses the user or the password", "It cannot vote, and locks need a majority of the masters.", "Check both in the master's URL. Special characters must be percent-encoded."}, func(h redlock.NodeHealth) bool {
-		return says(h.Err, "NOAUTH", "WRONGPASS")
+		return errorContains(h.Err, "NOAUTH", "WRONGPASS")
 	}},
-	{finding{true, "does not give this user all rights that locks need", "Locks fail, or you wait for them longer than necessary.", "These rights are enough: " + minimalRights}, func(h redlock.NodeHealth) bool {
-		return says(h.Err, "NOPERM", "no permissions")
+	{finding{true, "does not give this user all rights that locks need", "Locks fail, or you wait for them longer than necessary.", "These rights are enough: " + minimalACL}, func(h redlock.NodeHealth) bool {
+		return errorContains(h.Err, "NOPERM", "no permissions")
 	}},
 	{finding{true, "gives no usable answer", "Locks need a majority of the masters, so now fewer of the others may fail.", "If the error does not help, check whether the master runs and can be reached from here."}, func(h redlock.NodeHealth) bool {
 		return h.Err != nil
 	}},
-	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, evicts},
+	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, mayEvict},
 	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info, if the server has that command."}, func(h redlock.NodeHealth) bool {
 		return h.ID == "" && h.Version == ""
 	}},
@@ -77,14 +77,14 @@ var complaints = []struct {
 		return h.Silent > 0
 	}},
 	{finding{false, "has a clock that differs from this machine's by a second or more", "If the masters lose their data, new fencing tokens could be lower than old ones.", "Run an NTP client on both."}, func(h redlock.NodeHealth) bool {
-		return h.Skew.Abs()-h.Latency/2 >= skewed
+		return h.Skew.Abs()-h.Latency/2 >= skewThreshold
 	}},
 	{finding{false, "takes 100ms or more to answer", "Locks can take that long, and a slightly slower answer counts as a failure.", "Use masters that are closer, or a longer --node-timeout."}, func(h redlock.NodeHealth) bool {
-		return h.Latency >= distant
+		return h.Latency >= latencyThreshold
 	}},
-	{finding{false, fmt.Sprintf("runs a version below %d", tested), "This library is not tested with it.", "Upgrade it."}, func(h redlock.NodeHealth) bool {
+	{finding{false, fmt.Sprintf("runs a version below %d", minMajorVersion), "This library is not tested with it.", "Upgrade it."}, func(h redlock.NodeHealth) bool {
 		major, err := strconv.Atoi(strings.Split(h.Version, ".")[0])
-		return err == nil && major < tested
+		return err == nil && major < minMajorVersion
 	}},
 	{finding{false, "takes writes without its replicas", "If a Sentinel replaces it while some clients still use it, two can hold the same lock.", "Give it two replicas, and CONFIG SET min-replicas-to-write 1. Without a Sentinel, locks need no replicas."}, func(h redlock.NodeHealth) bool {
 		return h.Detached
@@ -94,8 +94,8 @@ var complaints = []struct {
 	}},
 }
 
-// says reports whether the error contains one of the words.
-func says(err error, words ...string) bool {
+// errorContains reports whether the error contains one of the words.
+func errorContains(err error, words ...string) bool {
 	for _, word := range words {
 		if err != nil && strings.Contains(err.Error(), word) {
 			return true
@@ -104,25 +104,25 @@ func says(err error, words ...string) bool {
 	return false
 }
 
-// diagnose returns all problems of the masters.
-func diagnose(nodes []redlock.NodeHealth) (all []finding) {
+// diagnoseNodes returns all problems of the masters.
+func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 	failed := make([]bool, len(nodes))
-	for _, c := range complaints {
-		var which []string
+	for _, c := range nodeChecks {
+		var affected []string
 		for i, h := range nodes {
 			if failed[i] || !c.of(h) {
 				continue
 			}
-			failed[i] = c.fails
+			failed[i] = c.isFailure
 			if h.Err != nil {
-				which = append(which, fmt.Sprintf("%s (%v)", h.Node, h.Err))
+				affected = append(affected, fmt.Sprintf("%s (%v)", h.Node, h.Err))
 			} else {
-				which = append(which, h.Node)
+				affected = append(affected, h.Node)
 			}
 		}
-		if len(which) > 0 {
+		if len(affected) > 0 {
 			f := c.finding
-			f.what = strings.Join(which, ", ") + " " + f.what
+			f.problem = strings.Join(affected, ", ") + " " + f.problem
 			all = append(all, f)
 		}
 	}
@@ -133,11 +133,11 @@ func diagnose(nodes []redlock.NodeHealth) (all []finding) {
 }
 
 // diagnoseSettings returns the problems of the settings.
-func (f *fleet) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
-	for _, w := range append(f.Warnings(f.masters), env.PrefixWarnings(f.Prefix)...) {
+func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
+	for _, w := range append(c.Warnings(c.masters), env.PrefixWarnings(c.Prefix)...) {
 		all = append(all, finding{false, w.Problem, w.Consequence, w.Advice})
 	}
-	if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }); i >= 0 && f.wantsGuard() {
+	if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }); i >= 0 && c.wantsRestartGuard() {
 		all = append(all, finding{
 			false, "the restart guard is off, because " + nodes[i].Node + " checks hash slots",
 			"A master that has lost its data votes at once, so a lock can be granted twice.",
@@ -154,7 +154,7 @@ const fenceNote = `note: each lock name leaves a fence counter for 7 days
 
 // mayBeShared reports whether the masters look like servers that were not set up for locks alone.
 func mayBeShared(nodes []redlock.NodeHealth) bool {
-	return len(nodes) == 1 && nodes[0].Err == nil || slices.ContainsFunc(nodes, evicts)
+	return len(nodes) == 1 && nodes[0].Err == nil || slices.ContainsFunc(nodes, mayEvict)
 }
 
-func evicts(h redlock.NodeHealth) bool { return h.Eviction != "" && h.Eviction != "noeviction" }
+func mayEvict(h redlock.NodeHealth) bool { return h.Eviction != "" && h.Eviction != "noeviction" }

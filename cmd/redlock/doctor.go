@@ -36,12 +36,12 @@ const (
 	exitFailures = 2
 )
 
-// pollVotes is the time between two questions of doctor --wait.
-const pollVotes = 500 * time.Millisecond
+// votePollInterval is the time between two questions of doctor --wait.
+const votePollInterval = 500 * time.Millisecond
 
 // doctorOptions are the flags of redlock doctor.
 type doctorOptions struct {
-	fleet
+	clientConfig
 	wait time.Duration // for all masters to vote; 0: look for problems
 }
 
@@ -54,16 +54,16 @@ func newDoctorCommand() *cobra.Command {
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		Args: func(cmd *cobra.Command, args []string) error {
-			return errors.Join(noArgs(cmd, args), o.find())
+			return errors.Join(noArgs(cmd, args), o.load())
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.wait > 0 {
-				return o.await(cmd.Context(), cmd.OutOrStdout())
+				return o.awaitVoting(cmd.Context(), cmd.OutOrStdout())
 			}
-			return o.examine(cmd.Context(), cmd.OutOrStdout())
+			return o.checkMasters(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	o.register(cmd)
+	o.registerFlags(cmd)
 	f := cmd.Flags()
 	f.DurationVar(&o.wait, "wait", 0, "only wait until all masters vote, for this long at most")
 	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL, "as in redlock run")
@@ -73,10 +73,10 @@ func newDoctorCommand() *cobra.Command {
 	return cmd
 }
 
-// await waits until all masters vote. It uses a client with the restart guard: some masters begin their silence only
+// awaitVoting waits until all masters vote. It uses a client with the restart guard: some masters begin their silence only
 // when such a client asks.
-func (o *doctorOptions) await(ctx context.Context, out io.Writer) error {
-	client, err := o.open()
+func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
+	client, err := o.openClient()
 	if err != nil {
 		return err
 	}
@@ -87,22 +87,22 @@ func (o *doctorOptions) await(ctx context.Context, out io.Writer) error {
 	for ctx.Err() == nil {
 		nodes, _ := client.Health(ctx)
 		if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return !h.Votes() }); i >= 0 {
-			problem = fmt.Errorf("%s: %s", nodes[i].Node, votes(nodes[i]))
+			problem = fmt.Errorf("%s: %s", nodes[i].Node, formatVoting(nodes[i]))
 		} else if len(nodes) > 0 {
 			fmt.Fprintf(out, "All %d masters vote.\n", len(nodes))
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pollVotes):
+		case <-time.After(votePollInterval):
 		}
 	}
 	return &exitError{code: exitFailures, err: fmt.Errorf("not all masters vote after %v: %w", o.wait, problem)}
 }
 
-// examine writes all problems of the masters. Its error has the exit code of the worst.
-func (f *fleet) examine(ctx context.Context, out io.Writer) error {
-	client, err := f.look()
+// checkMasters writes all problems of the masters. Its error has the exit code of the worst.
+func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
+	client, err := c.openInspector()
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 	if nodes == nil {
 		return lockError(err, exitNotAcquired)
 	}
-	f.try(ctx, client, nodes)
-	findings := append(diagnose(nodes), f.diagnoseSettings(nodes)...)
+	c.probePermissions(ctx, client, nodes)
+	findings := append(diagnoseNodes(nodes), c.diagnoseSettings(nodes)...)
 	if err != nil {
 		findings = append(findings, finding{true, "too few masters vote", "Nothing can be locked until a majority does.", "See what is said of each master."})
 	}
@@ -120,10 +120,10 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 	for _, x := range findings {
 		word := "warning"
 		worst = max(worst, exitWarnings)
-		if x.fails {
+		if x.isFailure {
 			word, worst = "FAILURE", exitFailures
 		}
-		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, escape(x.what), x.why, strings.ReplaceAll(x.advice, minimalRights, escape(rights(f.Prefix))))
+		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, escape(x.problem), x.consequence, strings.ReplaceAll(x.advice, minimalACL, escape(aclForPrefix(c.Prefix))))
 	}
 	if mayBeShared(nodes) {
 		fmt.Fprintln(out, fenceNote)
@@ -135,9 +135,9 @@ func (f *fleet) examine(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// try does once what clients do, and notes which master refuses it.
-func (f *fleet) try(ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth) {
-	note := func(i int, err error) { // only errors that a server has sent: if others were faster, this is no problem
+// probePermissions does once what clients do, and notes which master refuses it.
+func (c *clientConfig) probePermissions(ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth) {
+	recordError := func(i int, err error) { // only errors that a server has sent: if others were faster, this is no problem
 		if _, fromServer := errors.AsType[redis.Error](err); fromServer && nodes[i].Err == nil {
 			nodes[i].Err = err
 		}
@@ -150,29 +150,29 @@ func (f *fleet) try(ctx context.Context, client *redlock.Client, nodes []redlock
 		}
 		if failure, ok := errors.AsType[*redlock.Error](err); ok {
 			for i, v := range failure.Votes {
-				note(i, v.Err)
+				recordError(i, v.Err)
 			}
 		}
 	}
-	for i, m := range f.masters {
+	for i, m := range c.masters {
 		if nodes[i].Err == nil {
-			note(i, f.listen(ctx, m))
+			recordError(i, c.probePubSub(ctx, m))
 		}
 	}
 }
 
-// listen subscribes and publishes, as clients do while they wait for a lock.
-func (f *fleet) listen(ctx context.Context, m env.Master) error {
+// probePubSub subscribes and publishes, as clients do while they wait for a lock.
+func (c *clientConfig) probePubSub(ctx context.Context, m env.Master) error {
 	channel := "redlock:calls:doctor"
-	if f.Prefix != "" {
-		channel = f.Prefix + ":" + channel
+	if c.Prefix != "" {
+		channel = c.Prefix + ":" + channel
 	}
-	c := m.NewClient(f.NodeTimeout)
-	defer func() { _ = c.Close() }()
-	messages := c.Subscribe(ctx, channel)
+	client := m.NewClient(c.NodeTimeout)
+	defer func() { _ = client.Close() }()
+	messages := client.Subscribe(ctx, channel)
 	defer func() { _ = messages.Close() }()
 	if _, err := messages.Receive(ctx); err != nil {
 		return err
 	}
-	return c.Publish(ctx, channel, "").Err()
+	return client.Publish(ctx, channel, "").Err()
 }

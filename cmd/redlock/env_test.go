@@ -12,8 +12,8 @@ import (
 )
 
 // What a service holds, the command sees, whatever the environment says to both.
-func TestTheCommandLocksWhatAServiceLocks(t *testing.T) {
-	servers, _ := fleetUnderTest(t)
+func TestConfig_MatchesOpenEnv(t *testing.T) {
+	servers, _ := startMasters(t)
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs\n")
 	t.Setenv("REDLOCK_LABEL", "pod-7\n")
 	t.Setenv("REDLOCK_TTL", "50s")
@@ -23,16 +23,16 @@ func TestTheCommandLocksWhatAServiceLocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer service.Close()
-	lockIt(t, service.Mutex("job"))
-	tells(t, 0, `job mutex held pod-7 3/3 `, "status", "job")
-	tells(t, exitNotAcquired, `held by pod-7`, "run", "--wait", "0", "job", "--", "true")
-	tells(t, 0, `job mutex free`, "status", "--key-prefix", "lock", "job")
+	mustAcquire(t, service.Mutex("job"))
+	expectOutput(t, 0, `job mutex held pod-7 3/3 `, "status", "job")
+	expectOutput(t, exitNotAcquired, `held by pod-7`, "run", "--wait", "0", "job", "--", "true")
+	expectOutput(t, 0, `job mutex free`, "status", "--key-prefix", "lock", "job")
 	servers[0].DB.Set(t.Context(), "job", "of another library", 0)
-	tells(t, 0, `job mutex split without a label 1/3 `, "status", "--key-prefix", "", "job")
-	tells(t, 0, `lock is released`, "release", "--yes", "job")
+	expectOutput(t, 0, `job mutex split without a label 1/3 `, "status", "--key-prefix", "", "job")
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "job")
 }
 
-func TestAFlagWinsOverItsVariable(t *testing.T) {
+func TestConfig_FlagOverridesVariable(t *testing.T) {
 	three := "redis://a,redis://b,redis://c"
 	for _, tt := range []struct {
 		variable, value string
@@ -58,7 +58,7 @@ func TestAFlagWinsOverItsVariable(t *testing.T) {
 		t.Run(tt.variable+" "+tt.flags, func(t *testing.T) {
 			t.Setenv(nodesVariable, three)
 			t.Setenv(tt.variable, tt.value)
-			code, _, stderr := inProcess(append(append([]string{"run"}, strings.Fields(tt.flags)...), "job", "--", "true")...)
+			code, _, stderr := runInProcess(append(append([]string{"run"}, strings.Fields(tt.flags)...), "job", "--", "true")...)
 			if code != exitUsage || !strings.Contains(stderr, tt.want) {
 				t.Errorf("exit code %d, want %q: %s", code, tt.want, stderr)
 			}
@@ -67,19 +67,19 @@ func TestAFlagWinsOverItsVariable(t *testing.T) {
 }
 
 // A master as companies run them: with certificates on both sides, and a user who may do no more than lock.
-func TestTheCommandWithCertificatesUserAndPassword(t *testing.T) {
+func TestConfig_MutualTLSAndACL(t *testing.T) {
 	server, addr, cert, key := redistest.StartTLS(t, "--appendonly", "yes")
-	server.ACL(t, strings.Replace(strings.TrimPrefix(rights("jobs"), "ACL SETUSER "), "PASSWORD", "p/a#s?s%", 1))
+	server.ACL(t, strings.Replace(strings.TrimPrefix(aclForPrefix("jobs"), "ACL SETUSER "), "PASSWORD", "p/a#s?s%", 1))
 	t.Setenv(nodesVariable, "rediss://"+addr)
 	t.Setenv("REDLOCK_USER", "locker")
 	t.Setenv("REDLOCK_PASSWORD", "p/a#s?s%\n")
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs")
-	tells(t, exitNoQuorum, "certificate", "run", "--wait", "0", "job", "--", "true")
-	tells(t, 0, "No problems found", "doctor", "--tls-ca", cert, "--tls-cert", cert, "--tls-key", key)
+	expectOutput(t, exitNoQuorum, "certificate", "run", "--wait", "0", "job", "--", "true")
+	expectOutput(t, 0, "No problems found", "doctor", "--tls-ca", cert, "--tls-cert", cert, "--tls-key", key)
 	t.Setenv("REDLOCK_TLS_CA", cert)
 	t.Setenv("REDLOCK_TLS_CERT", cert)
 	t.Setenv("REDLOCK_TLS_KEY", key)
-	tells(t, 0, "No problems found", "doctor")
+	expectOutput(t, 0, "No problems found", "doctor")
 	r := start(t, []string{"rediss://" + addr}, "run", "--wait", "0", "job", "--", "env")
 	r.expect(0, 0, "")
 	if out := r.stdout.String(); strings.Contains(out, "REDLOCK_PASSWORD") || !strings.Contains(out, "REDLOCK_KEY_PREFIX=jobs\n") {
@@ -88,15 +88,15 @@ func TestTheCommandWithCertificatesUserAndPassword(t *testing.T) {
 }
 
 func TestRestartGuard_SetByFlagOrVariable(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("held", redlock.WithTTL(time.Minute)))
-	tells(t, 0, "masters vote", "doctor", "--wait", "30s")
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Mutex("held", redlock.WithTTL(time.Minute)))
+	expectOutput(t, 0, "masters vote", "doctor", "--wait", "30s")
 	for _, s := range servers[1:] {
 		s.DB.FlushAll(t.Context())
 	}
 	t.Setenv("REDLOCK_RESTART_GUARD", "false")
-	tells(t, exitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "0", "job", "--", "true")
-	tells(t, exitFailures, "too few masters vote", "doctor", "--restart-guard", "auto")
-	tells(t, 0, "", "run", "--wait", "0", "job", "--", "true")
-	tells(t, exitWarnings, "append-only", "doctor")
+	expectOutput(t, exitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "0", "job", "--", "true")
+	expectOutput(t, exitFailures, "too few masters vote", "doctor", "--restart-guard", "auto")
+	expectOutput(t, 0, "", "run", "--wait", "0", "job", "--", "true")
+	expectOutput(t, exitWarnings, "append-only", "doctor")
 }

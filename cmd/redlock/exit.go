@@ -28,9 +28,9 @@ const (
 // exitError is an error with its exit code. If err is nil, redlock prints nothing, as the command has said what is
 // wrong.
 type exitError struct {
-	code int
-	by   syscall.Signal // the signal that has ended the command or the wait for the lock; redlock ends by it too. 0: none
-	err  error
+	code   int
+	signal syscall.Signal // the signal that has ended the command or the wait for the lock; redlock ends by it too. 0: none
+	err    error
 }
 
 func (e *exitError) Error() string {
@@ -63,13 +63,13 @@ func exitCode(err error) int {
 // exitSignalOf returns the signal by which redlock ends after err, or 0.
 func exitSignalOf(err error) syscall.Signal {
 	if e, ok := errors.AsType[*exitError](err); ok {
-		return e.by
+		return e.signal
 	}
 	return 0
 }
 
 // lockError gives an error of the library its exit code.
-func lockError(err error, conflict int) error {
+func lockError(err error, conflictCode int) error {
 	code := exitFailure
 	switch {
 	case err == nil:
@@ -78,11 +78,11 @@ func lockError(err error, conflict int) error {
 		code = exitUsage
 	case errors.Is(err, redlock.ErrNoQuorum):
 		code = exitNoQuorum
-		err = withAdvice(err)
+		err = withAuthAdvice(err)
 	case errors.Is(err, redlock.ErrUndecided): // no other host is known to run the command
 		code = exitNoQuorum
 	case errors.Is(err, redlock.ErrNotAcquired):
-		code = conflict
+		code = conflictCode
 	}
 	return &exitError{code: code, err: err}
 }

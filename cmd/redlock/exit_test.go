@@ -8,9 +8,9 @@ import (
 
 // With -q -E 0, as in a crontab, only a lock that is known to be taken passes silently.
 func TestRun_UndecidedIsNoConflict(t *testing.T) {
-	o := &runOptions{quiet: true, conflict: 0}
+	o := &runOptions{quiet: true, conflictCode: 0}
 	for err, want := range map[error]int{redlock.ErrNotAcquired: 0, redlock.ErrUndecided: exitNoQuorum} {
-		if got := exitCode(o.refused(err)); got != want {
+		if got := exitCode(o.acquireError(err)); got != want {
 			t.Errorf("%v: exit code %d, want %d", err, got, want)
 		}
 	}

@@ -56,17 +56,17 @@ func writeJSON(out io.Writer, v any) error {
 	return err
 }
 
-func locksJSON(locks []lock) []lockJSON {
+func locksJSON(locks []lockStatus) []lockJSON {
 	all := make([]lockJSON, len(locks))
 	for i, l := range locks {
 		all[i] = lockJSON{
 			Name: l.Name, Kind: l.kind, State: string(l.State), Waiting: l.Waiting, Token: int64(l.Token), Holders: []holderJSON{},
 		}
 		for _, h := range l.Holders {
-			all[i].Holders = append(all[i].Holders, holderOf(h))
+			all[i].Holders = append(all[i].Holders, newHolderJSON(h))
 		}
 		for _, n := range l.Nodes {
-			public := nodeJSON{Node: n.Node, Error: text(n.Err), Holders: []string{}}
+			public := nodeJSON{Node: n.Node, Error: errorText(n.Err), Holders: []string{}}
 			for _, h := range n.Holders {
 				public.Holders = append(public.Holders, h.ID)
 			}
@@ -76,7 +76,7 @@ func locksJSON(locks []lock) []lockJSON {
 	return all
 }
 
-func holderOf(h redlock.Holder) holderJSON {
+func newHolderJSON(h redlock.Holder) holderJSON {
 	public := holderJSON{ID: h.ID, Label: h.Label, Writes: h.Writes, Released: h.Released, Nodes: h.Nodes}
 	if !h.Since.IsZero() {
 		public.Since = &h.Since
@@ -91,14 +91,14 @@ func nodesJSON(nodes []redlock.NodeHealth) []masterJSON {
 	all := make([]masterJSON, len(nodes))
 	for i, h := range nodes {
 		all[i] = masterJSON{
-			Node: h.Node, Error: text(h.Err), Latency: h.Latency.Seconds(), Skew: h.Skew.Seconds(), Silent: h.Silent.Seconds(),
+			Node: h.Node, Error: errorText(h.Err), Latency: h.Latency.Seconds(), Skew: h.Skew.Seconds(), Silent: h.Silent.Seconds(),
 			Role: h.Role, Mode: h.Mode, Version: h.Version, Eviction: h.Eviction, AppendOnly: h.AppendOnly,
 		}
 	}
 	return all
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

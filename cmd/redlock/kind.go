@@ -19,18 +19,18 @@ func (o *runOptions) locker(client *redlock.Client, opts ...redlock.Option) redl
 }
 
 // checkKind refuses flags that contradict each other, or that have no effect on this kind of lock.
-func (o *runOptions) checkKind(counted bool) error {
+func (o *runOptions) checkKind(hasPermits bool) error {
 	var kinds []string
 	for _, k := range []struct {
 		given bool
 		flag  string
-	}{{counted, "--permits"}, {o.shared, "--shared"}, {o.writer, "--writer"}} {
+	}{{hasPermits, "--permits"}, {o.shared, "--shared"}, {o.writer, "--writer"}} {
 		if k.given {
 			kinds = append(kinds, k.flag)
 		}
 	}
 	switch {
-	case counted && (o.permits < 1 || o.permits > redlock.MaxPermits):
+	case hasPermits && (o.permits < 1 || o.permits > redlock.MaxPermits):
 		return usageError("--permits %d must be 1 to %d", o.permits, redlock.MaxPermits)
 	case len(kinds) == 0:
 		return nil

@@ -13,12 +13,12 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// hold starts a redlock whose command runs until end is called; args are the flags and names. It returns once the
+// holdLock starts a redlock whose command runs until end is called; args are the flags and names. It returns once the
 // command runs.
-func hold(t *testing.T, nodes []string, args ...string) (end func()) {
+func holdLock(t *testing.T, nodes []string, args ...string) (end func()) {
 	t.Helper()
-	held, touch := file(t, "held")
-	on, goOn := file(t, "on")
+	held, touch := tempPath(t, "held")
+	on, goOn := tempPath(t, "on")
 	args = append([]string{"run", "--wait", "0"}, args...)
 	r := start(t, nodes, append(args, "--", "sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done")...)
 	redistest.Eventually(t, "the command runs: "+strings.Join(args, " "), exists(held))
@@ -29,45 +29,45 @@ func hold(t *testing.T, nodes []string, args ...string) (end func()) {
 	}
 }
 
-// try runs a command that ends at once, without waiting for the lock; args are the flags and names.
-func try(t *testing.T, nodes []string, args ...string) *running {
+// tryLock runs a command that ends at once, without waiting for the lock; args are the flags and names.
+func tryLock(t *testing.T, nodes []string, args ...string) *cliProcess {
 	t.Helper()
 	return start(t, nodes, append(append([]string{"run", "--wait", "0"}, args...), "--", "true")...)
 }
 
-func TestPermits(t *testing.T) {
+func TestRun_Semaphore(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
-	first := hold(t, nodes, "--permits", "2", "job")
-	second := hold(t, nodes, "--permits", "2", "job")
-	try(t, nodes, "--permits", "2", "job").expect(exitNotAcquired, 1, "not acquired")
+	first := holdLock(t, nodes, "--permits", "2", "job")
+	second := holdLock(t, nodes, "--permits", "2", "job")
+	tryLock(t, nodes, "--permits", "2", "job").expect(exitNotAcquired, 1, "not acquired")
 	first()
-	try(t, nodes, "--permits", "2", "job").expect(0, 0, "")
+	tryLock(t, nodes, "--permits", "2", "job").expect(0, 0, "")
 	second()
 }
 
-func TestReadersAndWriter(t *testing.T) {
+func TestRun_RWMutex(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
-	first := hold(t, nodes, "--shared", "job")
-	second := hold(t, nodes, "--shared", "job")
-	try(t, nodes, "--writer", "job").expect(exitNotAcquired, 1, "not acquired")
+	first := holdLock(t, nodes, "--shared", "job")
+	second := holdLock(t, nodes, "--shared", "job")
+	tryLock(t, nodes, "--writer", "job").expect(exitNotAcquired, 1, "not acquired")
 	first()
 	second()
-	writer := hold(t, nodes, "--writer", "job")
-	try(t, nodes, "--writer", "job").expect(exitNotAcquired, 1, "not acquired")
-	try(t, nodes, "--shared", "job").expect(exitNotAcquired, 1, "not acquired")
+	writer := holdLock(t, nodes, "--writer", "job")
+	tryLock(t, nodes, "--writer", "job").expect(exitNotAcquired, 1, "not acquired")
+	tryLock(t, nodes, "--shared", "job").expect(exitNotAcquired, 1, "not acquired")
 	writer()
 }
 
-func TestSeveralNames(t *testing.T) {
+func TestRun_Group(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	nodes := redistest.URLs(servers)
-	group := hold(t, nodes, "b", "a")
-	try(t, nodes, "b").expect(exitNotAcquired, 1, "not acquired")
-	try(t, nodes, "c", "b").expect(exitNotAcquired, 1, `"b" is held by `)
-	try(t, nodes, "c").expect(0, 0, "")
+	group := holdLock(t, nodes, "b", "a")
+	tryLock(t, nodes, "b").expect(exitNotAcquired, 1, "not acquired")
+	tryLock(t, nodes, "c", "b").expect(exitNotAcquired, 1, `"b" is held by `)
+	tryLock(t, nodes, "c").expect(0, 0, "")
 	group()
 	for _, name := range []string{"a", "b", "c"} {
 		awaitFree(t, servers, name)
@@ -81,17 +81,17 @@ func TestSeveralNames(t *testing.T) {
 
 // With --fair nobody passes the one who came first, also when it is slow to come: here it is stopped, for less than the
 // 3 s after which it would be taken for dead. Without --fair the second would not wait for it.
-func TestFair(t *testing.T) {
+func TestRun_FairIsFIFO(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	nodes := redistest.URLs(servers)
-	ran, order := file(t, "order")
-	held := hold(t, nodes, "--fair", "job")
-	var waiting []*running
+	ran, order := tempPath(t, "order")
+	held := holdLock(t, nodes, "--fair", "job")
+	var waiting []*cliProcess
 	for _, name := range []string{"first", "second"} {
 		w := start(t, nodes, "run", "--fair", "job", "--", "sh", "-c", "echo "+name+" >> "+order)
 		waiting = append(waiting, w)
-		redistest.Eventually(t, name+" waits", func() bool { return inLine(t, servers, "job") == len(waiting) })
+		redistest.Eventually(t, name+" waits", func() bool { return queueLength(t, servers, "job") == len(waiting) })
 	}
 	_ = waiting[0].cmd.Process.Signal(syscall.SIGSTOP)
 	held()
@@ -105,8 +105,8 @@ func TestFair(t *testing.T) {
 	}
 }
 
-// inLine is how many wait for a mutex, by the node that knows of the fewest.
-func inLine(t *testing.T, servers []*redistest.Server, name string) int {
+// queueLength is how many wait for a mutex, by the node that knows of the fewest.
+func queueLength(t *testing.T, servers []*redistest.Server, name string) int {
 	t.Helper()
 	least := math.MaxInt
 	for _, s := range servers {
@@ -119,12 +119,12 @@ func inLine(t *testing.T, servers []*redistest.Server, name string) int {
 	return least
 }
 
-func TestMinHold(t *testing.T) {
+func TestRun_MinHold(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	nodes := redistest.URLs(servers)
-	try(t, nodes, "--min-hold", "30s", "job").expect(0, 0, "")
-	try(t, nodes, "job").expect(exitNotAcquired, 1, "by its minimum hold")
+	tryLock(t, nodes, "--min-hold", "30s", "job").expect(0, 0, "")
+	tryLock(t, nodes, "job").expect(exitNotAcquired, 1, "by its minimum hold")
 	if left := servers[0].DB.PTTL(t.Context(), "lock:job").Val(); left <= 0 || left > 30*time.Second {
 		t.Errorf("the lock is taken for another %v", left)
 	}

@@ -33,7 +33,7 @@ func TestRun_LeftoverProcessesEndWithLease(t *testing.T) {
 func TestRun_ForwardsSignalsToLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 1))
-	ready, quoted := file(t, "ready")
+	ready, quoted := tempPath(t, "ready")
 	script := "(" + afterExit + ": >" + quoted + "; exec sleep 60) &"
 	r := start(t, nodes, "run", "--kill-after", "1h", "job", "--", "sh", "-c", script)
 	redistest.Eventually(t, "the command has exited", exists(ready))

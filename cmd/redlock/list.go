@@ -30,7 +30,7 @@ const listExample = `  redlock list
 
 // listOptions are the flags and arguments of redlock list.
 type listOptions struct {
-	fleet
+	clientConfig
 	asJSON  bool
 	pattern string
 }
@@ -49,19 +49,19 @@ func newListCommand() *cobra.Command {
 				return usageError("want at most one PATTERN, got %d: quote it, so that the shell does not expand it", len(args))
 			}
 			o.pattern = cmd.Flags().Arg(0)
-			return o.find()
+			return o.load()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	o.register(cmd)
+	o.registerFlags(cmd)
 	cmd.Flags().BoolVar(&o.asJSON, "json", false, "write JSON, with the answer of each master")
 	return cmd
 }
 
 func (o *listOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	client, err := o.look()
+	client, err := o.openInspector()
 	if err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func (o *listOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err // an empty table would suggest that nothing is held
 		}
-		tell(stderr, keyHint(o.Prefix, o.pattern))
+		printError(stderr, keyHint(o.Prefix, o.pattern))
 	}
-	locks := make([]lock, len(found))
+	locks := make([]lockStatus, len(found))
 	for i := range found {
-		locks[i] = lock{kind: string(found[i].Kind), Status: &found[i].Status}
+		locks[i] = lockStatus{kind: string(found[i].Kind), Status: &found[i].Status}
 	}
 	return errors.Join(writeLocks(stdout, locks, o.asJSON), err)
 }

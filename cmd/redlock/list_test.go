@@ -10,26 +10,26 @@ import (
 )
 
 func TestList_TableAndJSON(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	tells(t, 0, `^\[\]\n$`, "list", "--json", "order:*")
-	lockIt(t, client.Mutex("order:1"))
-	lockIt(t, client.Semaphore("render", 2))
-	tells(t, 0, `^LOCK .*\norder:1 mutex held web-3 3/3 .*\nrender semaphore held web-3 3/3 .*\n$`, "list")
-	tells(t, 0, `"name": "render",\n "kind": "semaphore"`, "list", "--json")
-	tells(t, 0, `WAITING\n.*try redlock list 'order:\*'\n$`, "list", "lock:order:*")
-	tells(t, exitUsage, `^redlock: .*malformed pattern`, "list", "order:[")
-	tells(t, exitUsage, `quote it`, "list", "a", "b")
+	servers, client := startMasters(t)
+	expectOutput(t, 0, `^\[\]\n$`, "list", "--json", "order:*")
+	mustAcquire(t, client.Mutex("order:1"))
+	mustAcquire(t, client.Semaphore("render", 2))
+	expectOutput(t, 0, `^LOCK .*\norder:1 mutex held web-3 3/3 .*\nrender semaphore held web-3 3/3 .*\n$`, "list")
+	expectOutput(t, 0, `"name": "render",\n "kind": "semaphore"`, "list", "--json")
+	expectOutput(t, 0, `WAITING\n.*try redlock list 'order:\*'\n$`, "list", "lock:order:*")
+	expectOutput(t, exitUsage, `^redlock: .*malformed pattern`, "list", "order:[")
+	expectOutput(t, exitUsage, `quote it`, "list", "a", "b")
 
 	servers[0].Kill()
-	tells(t, 0, `^LOCK .*\norder:1 mutex partial web-3 2/3 .*\n$`, "list", "order:*")
+	expectOutput(t, 0, `^LOCK .*\norder:1 mutex partial web-3 2/3 .*\n$`, "list", "order:*")
 	servers[1].Kill()
-	tells(t, exitNoQuorum, `order:1 mutex split web-3 1/3 .*\nredlock: list`, "list", "order:*")
-	tells(t, exitNoQuorum, `^redlock: list`, "list", "invoice:*")
+	expectOutput(t, exitNoQuorum, `order:1 mutex split web-3 1/3 .*\nredlock: list`, "list", "order:*")
+	expectOutput(t, exitNoQuorum, `^redlock: list`, "list", "invoice:*")
 }
 
 func TestStatus_PointsToList(t *testing.T) {
-	_, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("held*"))
+	_, client := startMasters(t)
+	mustAcquire(t, client.Mutex("held*"))
 	for name, want := range map[string]string{
 		"order:*":                `try redlock list 'order:\*'\n$`,
 		"lock:it's":              `try redlock list 'it'\\''s'\n$`,
@@ -37,7 +37,7 @@ func TestStatus_PointsToList(t *testing.T) {
 		"order:1":                ` 0\n$`,
 		"held*":                  ` 0\n$`,
 	} {
-		if stdout := tells(t, 0, want, "status", name); strings.Contains(stdout, "hint") {
+		if stdout := expectOutput(t, 0, want, "status", name); strings.Contains(stdout, "hint") {
 			t.Errorf("the hint belongs on stderr:\n%s", stdout)
 		}
 	}
@@ -46,19 +46,19 @@ func TestStatus_PointsToList(t *testing.T) {
 func TestOutput_EscapesControlCharacters(t *testing.T) {
 	const name = "é\x1b[31m\r\t\x7f\u009b\u202e\U000e0001"
 	escaped := regexp.QuoteMeta(`é\x1b[31m\r\t\x7f\u009b\u202e\U000e0001`)
-	servers, _ := fleetUnderTest(t)
+	servers, _ := startMasters(t)
 	for _, s := range servers {
 		s.DB.Set(t.Context(), "lock:"+name, strings.Repeat("0", 36)+" "+name+"\xff\n", 0)
 	}
 	row := escaped + " mutex held " + escaped + `\\xff\\n 3/3`
-	tells(t, 0, row, "list")
-	tells(t, 0, row, "status", name)
-	tells(t, exitUsage, escaped, "release", "--holder", "other", name)
+	expectOutput(t, 0, row, "list")
+	expectOutput(t, 0, row, "status", name)
+	expectOutput(t, exitUsage, escaped, "release", "--holder", "other", name)
 
 	var locks []lockJSON
-	err := json.Unmarshal([]byte(tells(t, 0, `^[é -~\n]+$`, "list", "--json")), &locks)
+	err := json.Unmarshal([]byte(expectOutput(t, 0, `^[é -~\n]+$`, "list", "--json")), &locks)
 	if err != nil || len(locks) != 1 || locks[0].Name != name {
 		t.Errorf("decoded %+v, %v; want the name %q", locks, err, name)
 	}
-	tells(t, 0, "^"+escaped+`\\xff\\n holds the mutex "`+escaped, "release", "--yes", name)
+	expectOutput(t, 0, "^"+escaped+`\\xff\\n holds the mutex "`+escaped, "release", "--yes", name)
 }

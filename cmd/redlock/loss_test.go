@@ -16,11 +16,11 @@ import (
 // I4, CLI-01: a command that ignores TERM is killed while the lease lasts: before another could hold the lock, that is before
 // the TTL of the last extension that the nodes saw has passed. A machine that is busy may be too late for that, so only
 // make soak demands it.
-func TestKilledBeforeTheLeaseEnds(t *testing.T) {
+func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	t.Parallel()
 	const ttl, killAfter = 4 * time.Second, time.Second
 	servers := redistest.Start(t, 3)
-	path, _ := file(t, "stamps")
+	path, _ := tempPath(t, "stamps")
 	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", killAfter.String(), "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	end := freezeAfterExtension(t, servers, ttl)
@@ -28,7 +28,7 @@ func TestKilledBeforeTheLeaseEnds(t *testing.T) {
 	if !strings.Contains(r.stderr.String(), servers[0].Addr+": unknown") {
 		t.Errorf("the reason is not told: %q", r.stderr.String())
 	}
-	last, term := stamps(t, path)
+	last, term := readStamps(t, path)
 	t.Logf("TERM %v, last sign of life %v before the end", end.Sub(term), end.Sub(last))
 	if os.Getenv("REDLOCK_SOAK") != "" && !last.Before(end) {
 		t.Errorf("the command ran %v past the lease", last.Sub(end))
@@ -36,7 +36,7 @@ func TestKilledBeforeTheLeaseEnds(t *testing.T) {
 	if term.IsZero() {
 		t.Error("the command was not asked to end")
 	}
-	expectStill(t, path)
+	expectNoWrites(t, path)
 }
 
 // freezeAfterExtension freezes the servers soon after an extension, and returns when the lock will be free if that
@@ -67,8 +67,8 @@ func freezeAfterExtension(t *testing.T, servers []*redistest.Server, ttl time.Du
 	return time.Time{}
 }
 
-// stamps returns the last time in a file of stamps, and when TERM came.
-func stamps(t *testing.T, path string) (last, term time.Time) {
+// readStamps returns the last time in a file of readStamps, and when TERM came.
+func readStamps(t *testing.T, path string) (last, term time.Time) {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -89,12 +89,12 @@ func stamps(t *testing.T, path string) (last, term time.Time) {
 }
 
 // An outage that ends before the lease is at risk does the command no harm.
-func TestShortOutage(t *testing.T) {
+func TestWatchdog_ToleratesShortOutage(t *testing.T) {
 	t.Parallel()
 	const ttl = 10 * time.Second
 	servers := redistest.Start(t, 3)
-	begun, touch := file(t, "begun")
-	on, goOn := file(t, "on")
+	begun, touch := tempPath(t, "begun")
+	on, goOn := tempPath(t, "on")
 	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--node-timeout", "3s", "--kill-after", "500ms", "job", "--",
 		"sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done; exit 3")
 	redistest.Eventually(t, "the command runs", exists(begun))
@@ -115,10 +115,10 @@ func TestShortOutage(t *testing.T) {
 }
 
 // A loss that the nodes prove ends the command at once.
-func TestProvenLoss(t *testing.T) {
+func TestWatchdog_KillsOnLeaseLoss(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	path, _ := file(t, "stamps")
+	path, _ := tempPath(t, "stamps")
 	r := start(t, redistest.URLs(servers), "run", "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	for _, s := range servers {
@@ -127,16 +127,16 @@ func TestProvenLoss(t *testing.T) {
 		}
 	}
 	r.expect(exitLeaseLost, 1, "lease lost: most masters have lost it")
-	expectStill(t, path)
+	expectNoWrites(t, path)
 }
 
 // A redlock that was stopped past its lease tells so, whether its command still runs or has ended in that time.
-func TestStoppedPastTheLease(t *testing.T) {
+func TestWatchdog_ReportsExpiryAfterPause(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
-	path, word := file(t, "begun")
-	on, goOn := file(t, "on")
-	stamped, _ := file(t, "stamps")
+	path, word := tempPath(t, "begun")
+	on, goOn := tempPath(t, "on")
+	stamped, _ := tempPath(t, "stamps")
 	runs := start(t, nodes, "run", "--ttl", "3s", "job", "--", program(stampName), stamped)
 	ends := start(t, nodes, "run", "--ttl", "3s", "other", "--", "sh", "-c", "touch "+word+"; until [ -e "+goOn+" ]; do sleep 0.02; done")
 	redistest.Eventually(t, "one command runs", exists(stamped))
@@ -148,10 +148,10 @@ func TestStoppedPastTheLease(t *testing.T) {
 	_, _ = runs.cmd.Process.Signal(syscall.SIGCONT), ends.cmd.Process.Signal(syscall.SIGCONT)
 	runs.expect(exitLeaseLost, 1, "lease lost: its time ran out")
 	ends.expect(exitLeaseLost, 1, "lease lost: its time ran out")
-	expectStill(t, stamped)
+	expectNoWrites(t, stamped)
 }
 
-func TestMaxHold(t *testing.T) {
+func TestWatchdog_EnforcesMaxHold(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	begin := time.Now()

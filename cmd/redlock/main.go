@@ -17,7 +17,7 @@ import (
 func main() {
 	logging.Disable() // go-redis writes to stderr what the errors of the library say too
 	err := execute(os.Args[1:], os.Stdout, os.Stderr)
-	endBy(exitSignalOf(err))
+	raiseSignal(exitSignalOf(err))
 	os.Exit(exitCode(err))
 }
 
@@ -28,7 +28,7 @@ func execute(args []string, stdout, stderr io.Writer) error {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.Execute()
-	tell(stderr, err)
+	printError(stderr, err)
 	return err
 }
 
@@ -42,7 +42,7 @@ command runs on one host at a time.`,
     nightly-report -- /usr/local/bin/report --all
 
   source <(redlock completion bash)`,
-		Args:          knownCommand,
+		Args:          rejectUnknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Version:       version(),
 		SilenceErrors: true, // execute writes them, in one line
@@ -56,12 +56,12 @@ command runs on one host at a time.`,
 	return root
 }
 
-// bareNumber matches what pflag says of a duration without a unit, which is the most common mistake.
-var bareNumber = regexp.MustCompile(`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
+// missingUnitPattern matches what pflag says of a duration without a unit, which is the most common mistake.
+var missingUnitPattern = regexp.MustCompile(`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
 
 // flagError says what is wrong with the flags of a command.
 func flagError(cmd *cobra.Command, err error) error {
-	if m := bareNumber.FindStringSubmatch(err.Error()); m != nil {
+	if m := missingUnitPattern.FindStringSubmatch(err.Error()); m != nil {
 		return usageError("%s: %s has no unit; write for example %ss", m[3], m[1], m[2])
 	}
 	hint := ""
@@ -71,8 +71,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usageError("%v (%ssee %s --help)", err, hint, cmd.CommandPath())
 }
 
-// knownCommand refuses a name that is not a command.
-func knownCommand(cmd *cobra.Command, args []string) error {
+// rejectUnknownCommand refuses a name that is not a command.
+func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -83,8 +83,8 @@ func knownCommand(cmd *cobra.Command, args []string) error {
 	return usageError("unknown command %q (%s)", args[0], hint)
 }
 
-// tell writes err in one line, unless it is nil or empty.
-func tell(w io.Writer, err error) {
+// printError writes err in one line, unless it is nil or empty.
+func printError(w io.Writer, err error) {
 	if err == nil || err.Error() == "" {
 		return
 	}

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	case redlockName:
 		main()
 	case stampName:
-		stamp(os.Args[1])
+		writeStamps(os.Args[1])
 	default:
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // so that children start without what nohup(1) has ignored
 		os.Exit(withPrograms(m))
@@ -52,8 +52,8 @@ func withPrograms(m *testing.M) int {
 	return m.Run()
 }
 
-// stamp appends the time to a file every 10 ms. TERM is only noted. It ends by itself after a minute.
-func stamp(path string) {
+// writeStamps appends the time to a file every 10 ms. TERM is only noted. It ends by itself after a minute.
+func writeStamps(path string) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		panic(err)
@@ -74,7 +74,7 @@ func stamp(path string) {
 	}
 }
 
-func TestCommandLine(t *testing.T) {
+func TestExecute_ParsesCommandLine(t *testing.T) {
 	for _, test := range []struct {
 		args           string
 		code           int
@@ -149,7 +149,7 @@ func TestCommandLine(t *testing.T) {
 	} {
 		t.Run(test.args, func(t *testing.T) {
 			t.Setenv(nodesVariable, "")
-			code, stdout, stderr := inProcess(split(test.args)...)
+			code, stdout, stderr := runInProcess(splitArgs(test.args)...)
 			if code != test.code || !strings.Contains(stdout, test.stdout) || !strings.Contains(stderr, test.stderr) {
 				t.Errorf("exit code %d, stdout %q, stderr %q", code, stdout, stderr)
 			}
@@ -160,15 +160,15 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// split splits at single spaces: a space at the end makes an empty last argument, as shells complete it.
-func split(args string) []string {
+// splitArgs splits at single spaces: a space at the end makes an empty last argument, as shells complete it.
+func splitArgs(args string) []string {
 	if args == "" {
 		return nil
 	}
 	return strings.Split(args, " ")
 }
 
-func inProcess(args ...string) (code int, stdout, stderr string) {
+func runInProcess(args ...string) (code int, stdout, stderr string) {
 	var out, err strings.Builder
 	code = exitCode(execute(args, &out, &err))
 	return code, out.String(), err.String()

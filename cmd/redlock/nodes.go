@@ -19,27 +19,27 @@ import (
 // nodesVariable has the masters' URLs if there is no --node.
 const nodesVariable = env.Nodes
 
-// fleet has the masters that a command uses, and the settings that all their users must share.
-type fleet struct {
+// clientConfig has the masters that a command uses, and the settings that all their users must share.
+type clientConfig struct {
 	env.Settings
 	masters []env.Master
 }
 
-func (f *fleet) register(cmd *cobra.Command) {
+func (c *clientConfig) registerFlags(cmd *cobra.Command) {
 	cmd.Long += environmentHelp
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.URLs, "node", nil, "`URL` of a master, or its host:port; repeat it for each master (default: $"+nodesVariable+", separated by commas or white space)")
-	flags.DurationVar(&f.NodeTimeout, "node-timeout", 0, "how long a master may take to answer (default: a tenth of the TTL, at most 500ms)")
-	flags.StringVar(&f.Prefix, "key-prefix", "lock", "prefix of the locks' keys, the same as in your services; \"\" for locks of other libraries")
-	flags.StringVar(&f.CA, "tls-ca", "", "`FILE` with the certificates to trust (default: the system's)")
-	flags.StringVar(&f.Cert, "tls-cert", "", "`FILE` with the client's certificate")
-	flags.StringVar(&f.Key, "tls-key", "", "`FILE` with the key of --tls-cert")
-	flags.Var(&f.RestartGuard, "restart-guard", "keep a restarted master from voting until its locks have ended (default: on with 3 masters or more)")
+	flags.StringArrayVar(&c.URLs, "node", nil, "`URL` of a master, or its host:port; repeat it for each master (default: $"+nodesVariable+", separated by commas or white space)")
+	flags.DurationVar(&c.NodeTimeout, "node-timeout", 0, "how long a master may take to answer (default: a tenth of the TTL, at most 500ms)")
+	flags.StringVar(&c.Prefix, "key-prefix", "lock", "prefix of the locks' keys, the same as in your services; \"\" for locks of other libraries")
+	flags.StringVar(&c.CA, "tls-ca", "", "`FILE` with the certificates to trust (default: the system's)")
+	flags.StringVar(&c.Cert, "tls-cert", "", "`FILE` with the client's certificate")
+	flags.StringVar(&c.Key, "tls-key", "", "`FILE` with the key of --tls-cert")
+	flags.Var(&c.RestartGuard, "restart-guard", "keep a restarted master from voting until its locks have ended (default: on with 3 masters or more)")
 	for _, name := range []string{"node", "restart-guard", "node-timeout", "key-prefix"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
 	}
-	f.MaxTTL = time.Minute // unless the flag or the variable is set
-	f.Name = func(variable string) string {
+	c.MaxTTL = time.Minute // unless the flag or the variable is set
+	c.Name = func(variable string) string {
 		name := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, "REDLOCK_")), "_", "-")
 		if variable == nodesVariable {
 			name = "node"
@@ -51,41 +51,41 @@ func (f *fleet) register(cmd *cobra.Command) {
 	}
 }
 
-// find reads the settings without a flag from the environment, and refuses what is not acceptable.
-func (f *fleet) find() error {
-	err := f.Read()
+// load reads the settings without a flag from the environment, and refuses what is not acceptable.
+func (c *clientConfig) load() error {
+	err := c.Read()
 	if err == nil {
-		f.masters, err = f.Masters()
+		c.masters, err = c.Masters()
 	}
 	switch {
 	case err != nil:
 		return usageError("%w", err)
-	case len(f.URLs) == 0:
+	case len(c.URLs) == 0:
 		return usageError("no masters: use --node for each of them, or set %s", nodesVariable)
-	case f.NodeTimeout < 0 || f.NodeTimeout > 0 && f.NodeTimeout < redlock.MinDuration:
-		return tooShort(f.Name("REDLOCK_NODE_TIMEOUT"), f.NodeTimeout)
-	case f.MaxTTL < redlock.MinDuration:
-		return tooShort(f.Name("REDLOCK_MAX_TTL"), f.MaxTTL)
-	case f.RestartGuard == env.On && len(f.URLs) == 1:
-		return usageError("%s is on, but the restart guard needs more than one master", f.Name(env.RestartGuard))
+	case c.NodeTimeout < 0 || c.NodeTimeout > 0 && c.NodeTimeout < redlock.MinDuration:
+		return tooShortError(c.Name("REDLOCK_NODE_TIMEOUT"), c.NodeTimeout)
+	case c.MaxTTL < redlock.MinDuration:
+		return tooShortError(c.Name("REDLOCK_MAX_TTL"), c.MaxTTL)
+	case c.RestartGuard == env.On && len(c.URLs) == 1:
+		return usageError("%s is on, but the restart guard needs more than one master", c.Name(env.RestartGuard))
 	}
 	return nil
 }
 
-// wantsGuard reports whether these settings ask for the restart guard.
-func (f *fleet) wantsGuard() bool {
-	return f.RestartGuard == env.On || f.RestartGuard == env.Auto && len(f.URLs) >= 3
+// wantsRestartGuard reports whether these settings ask for the restart guard.
+func (c *clientConfig) wantsRestartGuard() bool {
+	return c.RestartGuard == env.On || c.RestartGuard == env.Auto && len(c.URLs) >= 3
 }
 
-// look opens a client that changes nothing on the masters. It has no restart guard, as the masters must not hear of a
+// openInspector opens a client that changes nothing on the masters. It has no restart guard, as the masters must not hear of a
 // --max-ttl that differs from that of the services. It still sees which masters would vote for redlock run.
-func (f *fleet) look() (*redlock.Client, error) {
-	return f.open(redlock.WithRestartGuard(false))
+func (c *clientConfig) openInspector() (*redlock.Client, error) {
+	return c.openClient(redlock.WithRestartGuard(false))
 }
 
-func (f *fleet) open(opts ...redlock.ClientOption) (*redlock.Client, error) {
-	s := f.Settings
-	if !f.wantsGuard() {
+func (c *clientConfig) openClient(opts ...redlock.ClientOption) (*redlock.Client, error) {
+	s := c.Settings
+	if !c.wantsRestartGuard() {
 		s.MaxTTL = 0 // otherwise Health would report quarantines that do not apply
 	}
 	client, err := redlock.OpenWith(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...) // the command prints its errors itself
@@ -95,23 +95,23 @@ func (f *fleet) open(opts ...redlock.ClientOption) (*redlock.Client, error) {
 	return client, nil
 }
 
-// evenWarning returns a warning if the number of masters is even, otherwise nil.
-func evenWarning(n int) error {
+// evenCountWarning returns a warning if the number of masters is even, otherwise nil.
+func evenCountWarning(n int) error {
 	if n%2 != 0 {
 		return nil
 	}
 	return fmt.Errorf("warning: of %d masters %d may fail, the same as of %d: use 3 or 5", n, (n-1)/2, n-1)
 }
 
-// withAdvice adds what to do if masters refuse the user, the password or a command.
-func withAdvice(err error) error {
+// withAuthAdvice adds what to do if masters refuse the user, the password or a command.
+func withAuthAdvice(err error) error {
 	var e *redlock.Error
 	if !errors.As(err, &e) {
 		return err
 	}
 	refused, denied := 0, false
 	for _, v := range e.Votes {
-		if denies := redis.HasErrorPrefix(v.Err, "NOPERM"); denies || unknownUser(v.Err) {
+		if denies := redis.HasErrorPrefix(v.Err, "NOPERM"); denies || isAuthError(v.Err) {
 			refused++
 			denied = denied || denies
 		}
@@ -127,7 +127,7 @@ func withAdvice(err error) error {
 	return fmt.Errorf("%w; %s", err, advice)
 }
 
-// unknownUser reports whether a master wants another user or password.
-func unknownUser(err error) bool {
+// isAuthError reports whether a master wants another user or password.
+func isAuthError(err error) bool {
 	return slices.ContainsFunc([]string{"NOAUTH", "WRONGPASS"}, func(code string) bool { return redis.HasErrorPrefix(err, code) })
 }

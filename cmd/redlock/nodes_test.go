@@ -8,7 +8,7 @@ import (
 const percentHint = "percent-encode special characters in the user and password"
 
 // A malformed URL is refused without being shown, whatever is wrong with it.
-func TestPasswordsAreNotShown(t *testing.T) {
+func TestConfig_HidesPasswords(t *testing.T) {
 	for url, cause := range map[string]string{
 		"redis://user:secret@host:port":         "port is not a number",
 		"redis://user:sec/secret@host":          percentHint,
@@ -22,7 +22,7 @@ func TestPasswordsAreNotShown(t *testing.T) {
 		"redis://user:12#secret@host":           percentHint,
 		"redis://host,redis://user:secret@host": "its own URL",
 	} {
-		code, stdout, stderr := inProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
+		code, stdout, stderr := runInProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
 		if code != exitUsage || strings.Contains(stdout+stderr, "secret") || !strings.Contains(stderr, "master 2 of 2 has a malformed URL") ||
 			!strings.Contains(stderr, cause) || strings.Contains(stderr, "commas") {
 			t.Errorf("%s: exit code %d, stdout %q, stderr %q", url, code, stdout, stderr)
@@ -31,10 +31,10 @@ func TestPasswordsAreNotShown(t *testing.T) {
 }
 
 // A comma within a password looks like the end of a URL, wherever it stands.
-func TestCommaInAPassword(t *testing.T) {
+func TestConfig_RejectsCommaInPassword(t *testing.T) {
 	for _, password := range []string{"sec,ret", "12,34", "12,", ",sec", "sec,@ret", "sec@,ret"} {
 		t.Setenv(nodesVariable, "redis://a,redis://user:"+password+"@host")
-		code, _, stderr := inProcess("run", "job", "--", "go")
+		code, _, stderr := runInProcess("run", "job", "--", "go")
 		if code != exitUsage || !strings.Contains(stderr, percentHint+"; REDLOCK_NODES is split at commas, so write a comma in a password as %2C\n") {
 			t.Errorf("%s: exit code %d, stderr %q", password, code, stderr)
 		}
@@ -45,13 +45,13 @@ func TestCommaInAPassword(t *testing.T) {
 		}
 	}
 	t.Setenv(nodesVariable, "redis://a,redis://b:port")
-	if _, _, stderr := inProcess("run", "job", "--", "go"); strings.Contains(stderr, "commas") {
+	if _, _, stderr := runInProcess("run", "job", "--", "go"); strings.Contains(stderr, "commas") {
 		t.Errorf("without such a comma: %q", stderr)
 	}
 }
 
-func TestSeveralURLsInOneFlag(t *testing.T) {
-	code, _, stderr := inProcess("run", "--node", "redis://a,redis://b", "job", "--", "go")
+func TestConfig_RejectsListInNodeFlag(t *testing.T) {
+	code, _, stderr := runInProcess("run", "--node", "redis://a,redis://b", "job", "--", "go")
 	if code != exitUsage || !strings.Contains(stderr, "give each master its own URL") {
 		t.Errorf("exit code %d, stderr %q", code, stderr)
 	}

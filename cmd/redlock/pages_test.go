@@ -14,10 +14,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-var script = regexp.MustCompile(`\./(\S+\.sh)`)
+var scriptPattern = regexp.MustCompile(`\./(\S+\.sh)`)
 
 // Every call of redlock in docs/cli.md works as it stands there.
-func TestCommandsOfThePageWork(t *testing.T) {
+func TestDocs_CommandsRun(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
@@ -36,13 +36,13 @@ func TestCommandsOfThePageWork(t *testing.T) {
 			continue
 		}
 		calls++
-		for _, name := range script.FindAllStringSubmatch(call, -1) {
+		for _, name := range scriptPattern.FindAllStringSubmatch(call, -1) {
 			if err := os.WriteFile(filepath.Join(dir, name[1]), []byte("#!/bin/sh\ntest \"$REDLOCK_TOKEN\"\n"), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if strings.HasPrefix(call, "release") {
-			lockIt(t, client.Mutex("nightly-report"))
+			mustAcquire(t, client.Mutex("nightly-report"))
 		}
 		call, _, _ = strings.Cut(call, "#")
 		cmd := redlockCommand(nodes, slices.Insert(strings.Fields(call), 1, "--node-timeout", "3s")...) // the machine may be busy with other things

@@ -29,7 +29,7 @@ If somebody else gets the lock before you answer, they keep it.`
 
 // releaseOptions are the flags of redlock release.
 type releaseOptions struct {
-	fleet
+	clientConfig
 	holder string
 	yes    bool
 	in     io.Reader
@@ -48,14 +48,14 @@ func newReleaseCommand() *cobra.Command {
 			if len(args) != 1 {
 				return usageError("want one NAME, got %d", len(args))
 			}
-			return o.find()
+			return o.load()
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.in, o.out = cmd.InOrStdin(), cmd.OutOrStdout()
 			return o.run(cmd.Context(), args[0])
 		},
 	}
-	o.register(cmd)
+	o.registerFlags(cmd)
 	cmd.Flags().StringVar(&o.holder, "holder", "", "the `ID` of the holder, if there are several: from redlock status --json, or its REDLOCK_HOLDER")
 	cmd.Flags().BoolVar(&o.yes, "yes", false, "do not ask")
 	_ = cmd.RegisterFlagCompletionFunc("holder", cobra.NoFileCompletions) // fails only for a flag that is not there
@@ -63,21 +63,21 @@ func newReleaseCommand() *cobra.Command {
 }
 
 func (o *releaseOptions) run(ctx context.Context, name string) error {
-	client, err := o.look()
+	client, err := o.openInspector()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	locks, err := inspect(ctx, client, name)
+	locks, err := inspectLocks(ctx, client, name)
 	if err != nil {
 		return err
 	}
-	h, err := o.choose(name, holdings(locks))
+	h, err := o.selectHolder(name, heldLocks(locks))
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(o.out, escape(h.String()))
-	if err := o.ask(); err != nil {
+	if err := o.confirm(); err != nil {
 		return err
 	}
 	if err := h.lock.handle.ForceRelease(ctx, h.ID); err != nil {
@@ -87,44 +87,44 @@ func (o *releaseOptions) run(ctx context.Context, name string) error {
 	return nil
 }
 
-// holding is a holder and its lock.
-type holding struct {
+// heldLock is a holder and its lock.
+type heldLock struct {
 	redlock.Holder
-	lock lock
+	lock lockStatus
 }
 
-func holdings(locks []lock) (all []holding) {
+func heldLocks(locks []lockStatus) (all []heldLock) {
 	for _, l := range locks {
 		for _, h := range l.Holders {
-			all = append(all, holding{h, l})
+			all = append(all, heldLock{h, l})
 		}
 	}
 	return all
 }
 
-func (h holding) String() string {
+func (h heldLock) String() string {
 	return fmt.Sprintf("%s holds the %s %q on %d of %d masters. It has held it for %s, and has another %s.",
-		who(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), age(h.Since), left(h.TTL))
+		formatHolder(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), formatAge(h.Since), formatTTL(h.TTL))
 }
 
-// choose returns the holder whose lock is released.
-func (o *releaseOptions) choose(name string, all []holding) (holding, error) {
-	meant := slices.DeleteFunc(slices.Clone(all), func(h holding) bool { return o.holder != "" && !node.IsMeant(o.holder, h.ID) })
-	if len(meant) == 1 {
-		return meant[0], nil
+// selectHolder returns the holder whose lock is released.
+func (o *releaseOptions) selectHolder(name string, all []heldLock) (heldLock, error) {
+	matches := slices.DeleteFunc(slices.Clone(all), func(h heldLock) bool { return o.holder != "" && !node.IsMeant(o.holder, h.ID) })
+	if len(matches) == 1 {
+		return matches[0], nil
 	}
 	if len(all) == 0 {
-		return holding{}, &exitError{code: exitFailure, err: fmt.Errorf("nobody holds %q", name)}
+		return heldLock{}, &exitError{code: exitFailure, err: fmt.Errorf("nobody holds %q", name)}
 	}
 	ids := make([]string, len(all))
 	for i, h := range all {
-		ids[i] = fmt.Sprintf("%s (%s)", h.ID, who(h.Holder))
+		ids[i] = fmt.Sprintf("%s (%s)", h.ID, formatHolder(h.Holder))
 	}
-	return holding{}, usageError("there are several holders: choose one of these with --holder: %s", strings.Join(ids, ", "))
+	return heldLock{}, usageError("there are several holders: choose one of these with --holder: %s", strings.Join(ids, ", "))
 }
 
-// ask asks the user.
-func (o *releaseOptions) ask() error {
+// confirm asks the user.
+func (o *releaseOptions) confirm() error {
 	if o.yes {
 		return nil
 	}

@@ -19,17 +19,17 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// patience is how long an outage may last before redlock says that it waits.
-const patience = time.Second
+// waitNoticeDelay is how long an outage may last before redlock says that it waits.
+const waitNoticeDelay = time.Second
 
 // runOptions are the flags and arguments of redlock run.
 type runOptions struct {
-	fleet
-	wait      time.Duration // negative: no limit
-	maxHold   time.Duration // 0: no limit
-	killAfter time.Duration
-	conflict  int  // the exit code if somebody else holds the lock
-	quiet     bool // print nothing then
+	clientConfig
+	wait         time.Duration // negative: no limit
+	maxHold      time.Duration // 0: no limit
+	killAfter    time.Duration
+	conflictCode int  // the exit code if somebody else holds the lock
+	quiet        bool // print nothing then
 
 	permits int // of a semaphore; 0: it is not a semaphore
 	shared  bool
@@ -51,10 +51,10 @@ func newRunCommand() *cobra.Command {
 		Example:               runExample,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeRun,
-		Args:                  func(cmd *cobra.Command, args []string) error { return o.complete(cmd, args) },
+		Args:                  func(cmd *cobra.Command, args []string) error { return o.parseArgs(cmd, args) },
 		RunE:                  func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	}
-	o.register(cmd)
+	o.registerFlags(cmd)
 	f := cmd.Flags()
 	f.Var(newDurationFlag(&o.TTL, 10*time.Second), "ttl", "how long the lock stays taken if redlock dies")
 	f.Var(newDurationFlag(&o.MaxTTL, o.MaxTTL), "max-ttl", "how long a restarted master does not vote, if the other masters cannot tell")
@@ -68,7 +68,7 @@ func newRunCommand() *cobra.Command {
 	f.BoolVar(&o.fair, "fair", false, "get the lock strictly in the order of arrival")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "print nothing if somebody else holds the lock, and no advice")
 	f.StringVar(&o.Label, "label", "", "the name that others see while you hold the lock (default: host and process)")
-	f.IntVarP(&o.conflict, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if somebody else holds the lock")
+	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if somebody else holds the lock")
 	for _, name := range []string{"ttl", "max-ttl", "wait", "max-hold", "min-hold", "kill-after", "permits", "conflict-exit-code", "label"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
 	}
@@ -89,42 +89,42 @@ func (o *runOptions) run(ctx context.Context) error {
 	if err != nil {
 		return commandError(o.argv, err)
 	}
-	client, err := o.open()
+	client, err := o.openLockClient()
 	if err != nil {
 		return err
 	}
 	// The error is of no interest: Release has already returned what went wrong with the lock.
 	defer func() { _ = client.Close() }()
 	if !o.quiet {
-		tell(o.stderr, evenWarning(len(o.URLs)))
+		printError(o.stderr, evenCountWarning(len(o.URLs)))
 	}
 
 	signals := make(chan os.Signal, 16)
-	catch(signals, forwarded)
-	lease, err := o.acquire(ctx, client, signals)
+	notifyUnlessIgnored(signals, terminationSignals)
+	lease, err := o.acquireUntilSignal(ctx, client, signals)
 	if err != nil {
 		return err
 	}
 	acquired := time.Now()
-	catch(signals, userSignals) // not earlier, as they must not end the wait for the lock
-	c, err := startChild(path, o.argv, environ(lease))
+	notifyUnlessIgnored(signals, userSignals) // not earlier, as they must not end the wait for the lock
+	c, err := startChild(path, o.argv, childEnv(lease))
 	if err != nil {
-		tell(o.stderr, o.releaseUnused(client, lease))
+		printError(o.stderr, o.releaseUnused(client, lease))
 		return commandError(o.argv, err)
 	}
-	g := guard{lease: lease, child: c, plan: newPlan(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
-	end := g.wait(passOn(signals))
-	left := c.sweep() // before the release: nothing of the command may run beside the next holder
-	if left && !g.told && g.why == nil && end.by == 0 {
-		tell(o.stderr, errors.New("killed the processes that the command had left running, as they would go on without the lock. If they should, start them with setsid; if they need more time, raise --kill-after"))
+	w := watchdog{lease: lease, child: c, policy: newStopPolicy(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
+	status := w.wait(filterBroadcasts(signals))
+	hadLeftovers := c.cleanUp() // before the release: nothing of the command may run beside the next holder
+	if hadLeftovers && !w.signaled && w.cause == nil && status.signal == 0 {
+		printError(o.stderr, errors.New("killed the processes that the command had left running, as they would go on without the lock. If they should, start them with setsid; if they need more time, raise --kill-after"))
 	}
 	err = lease.Release(context.Background())
-	if g.why != nil {
-		return &exitError{code: exitLeaseLost, err: withAnswers(g.why, err)}
+	if w.cause != nil {
+		return &exitError{code: exitLeaseLost, err: withReleaseError(w.cause, err)}
 	}
-	tell(o.stderr, err) // it does not change the exit code: the work is done, and the lock ends with its TTL
-	if end.code != 0 {
-		return &exitError{code: end.code, by: end.by}
+	printError(o.stderr, err) // it does not change the exit code: the work is done, and the lock ends with its TTL
+	if status.code != 0 {
+		return &exitError{code: status.code, signal: status.signal}
 	}
 	return nil
 }
@@ -141,20 +141,20 @@ func (o *runOptions) releaseUnused(client *redlock.Client, lease *redlock.Lease)
 	return err
 }
 
-// withAnswers adds what the masters answered to the release, if the reason for the end does not have their answers.
-func withAnswers(why, released error) error {
-	if released == nil || errors.Is(why, redlock.ErrLeaseLost) { // a loss has their answers already
-		return why
+// withReleaseError adds what the masters answered to the release, if the reason for the end does not have their answers.
+func withReleaseError(cause, releaseErr error) error {
+	if releaseErr == nil || errors.Is(cause, redlock.ErrLeaseLost) { // a loss has their answers already
+		return cause
 	}
-	return fmt.Errorf("%w: %s", why, strings.TrimPrefix(released.Error(), "redlock: "))
+	return fmt.Errorf("%w: %s", cause, strings.TrimPrefix(releaseErr.Error(), "redlock: "))
 }
 
-func (o *runOptions) open() (*redlock.Client, error) {
-	return o.fleet.open(redlock.WithAutoExtend(true), redlock.WithFair(o.fair), redlock.WithMaxHold(o.maxHold), redlock.WithMinHold(o.minHold))
+func (o *runOptions) openLockClient() (*redlock.Client, error) {
+	return o.clientConfig.openClient(redlock.WithAutoExtend(true), redlock.WithFair(o.fair), redlock.WithMaxHold(o.maxHold), redlock.WithMinHold(o.minHold))
 }
 
-// acquire acquires the lock, unless a signal ends the wait first.
-func (o *runOptions) acquire(ctx context.Context, client *redlock.Client, signals <-chan os.Signal) (*redlock.Lease, error) {
+// acquireUntilSignal acquires the lock, unless a signal ends the wait first.
+func (o *runOptions) acquireUntilSignal(ctx context.Context, client *redlock.Client, signals <-chan os.Signal) (*redlock.Lease, error) {
 	type result struct {
 		lease *redlock.Lease
 		err   error
@@ -163,35 +163,35 @@ func (o *runOptions) acquire(ctx context.Context, client *redlock.Client, signal
 	defer cancel()
 	results := make(chan result, 1)
 	go func() {
-		lease, err := o.lock(ctx, client)
+		lease, err := o.acquireLock(ctx, client)
 		results <- result{lease, err}
 	}()
 	select {
 	case r := <-results:
 		if r.err != nil {
-			return nil, o.refused(r.err)
+			return nil, o.acquireError(r.err)
 		}
 		return r.lease, nil
 	case sig := <-signals:
 		cancel()
 		if r := <-results; r.lease != nil { // acquired at the same moment
-			tell(o.stderr, o.releaseUnused(client, r.lease))
+			printError(o.stderr, o.releaseUnused(client, r.lease))
 		}
 		number, _ := sig.(syscall.Signal)
-		return nil, &exitError{code: exitSignal + int(number), by: number, err: fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)}
+		return nil, &exitError{code: exitSignal + int(number), signal: number, err: fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)}
 	}
 }
 
-// refused is the error if redlock did not get the lock.
-func (o *runOptions) refused(err error) error {
+// acquireError is the error if redlock did not get the lock.
+func (o *runOptions) acquireError(err error) error {
 	if o.quiet && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
-		return &exitError{code: o.conflict}
+		return &exitError{code: o.conflictCode}
 	}
-	return lockError(err, o.conflict)
+	return lockError(err, o.conflictCode)
 }
 
-// lock tries to get the lock once, and then waits if it may. While it waits, it says why.
-func (o *runOptions) lock(ctx context.Context, client *redlock.Client) (*redlock.Lease, error) {
+// acquireLock tries to get the acquireLock once, and then waits if it may. While it waits, it says why.
+func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*redlock.Lease, error) {
 	start := time.Now()
 	locker := o.locker(client)
 	lease, err := locker.TryAcquire(ctx)
@@ -199,12 +199,12 @@ func (o *runOptions) lock(ctx context.Context, client *redlock.Client) (*redlock
 	if o.wait == 0 || !outage && !errors.Is(err, redlock.ErrNotAcquired) {
 		return lease, err
 	}
-	if !outage && o.waitsForItself(ctx, locker) {
+	if !outage && o.wouldDeadlock(ctx, locker) {
 		return nil, fmt.Errorf("%w: the command that runs this redlock holds %q itself, so waiting would never end", err, strings.Join(o.names, ","))
 	}
 	if outage || !o.quiet { // also with --quiet: a mistake in the masters' addresses looks like an outage
-		line := fmt.Errorf("waiting: %s", strings.TrimPrefix(withAdvice(err).Error(), "redlock: "))
-		timer := time.AfterFunc(patience, func() { tell(o.stderr, line) })
+		line := fmt.Errorf("waiting: %s", strings.TrimPrefix(withAuthAdvice(err).Error(), "redlock: "))
+		timer := time.AfterFunc(waitNoticeDelay, func() { printError(o.stderr, line) })
 		defer timer.Stop()
 	}
 	var opts []redlock.Option
@@ -217,13 +217,13 @@ func (o *runOptions) lock(ctx context.Context, client *redlock.Client) (*redlock
 // outerVariable has the ids of all leases that the command runs under. There may be several, if redlock runs redlock.
 const outerVariable = "REDLOCK_OUTER"
 
-// waitsForItself reports whether this redlock runs under the lock that it wants.
-func (o *runOptions) waitsForItself(ctx context.Context, l redlock.Locker) bool {
+// wouldDeadlock reports whether this redlock runs under the lock that it wants.
+func (o *runOptions) wouldDeadlock(ctx context.Context, l redlock.Locker) bool {
 	outer := strings.Fields(os.Getenv(outerVariable))
-	lock, canTell := l.(interface {
+	lock, ok := l.(interface {
 		Inspect(ctx context.Context) (*redlock.Status, error)
 	})
-	if len(outer) == 0 || !canTell {
+	if len(outer) == 0 || !ok {
 		return false
 	}
 	status, err := lock.Inspect(ctx)
@@ -239,9 +239,9 @@ func (o *runOptions) waitsForItself(ctx context.Context, l redlock.Locker) bool 
 	return own > 0 && own >= o.permits // otherwise somebody else may release a permit
 }
 
-// environ returns the environment of the command. It does not have the masters and their password, which the command
+// childEnv returns the environment of the command. It does not have the masters and their password, which the command
 // does not need. If a name is there twice, exec uses the last entry, so the innermost lock wins.
-func environ(lease *redlock.Lease) []string {
+func childEnv(lease *redlock.Lease) []string {
 	own := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return strings.EqualFold(name, nodesVariable) || strings.EqualFold(name, env.Password) // on Windows, names ignore case

@@ -16,50 +16,50 @@ import (
 )
 
 // The command dies with redlock.
-func TestParentKilled(t *testing.T) {
+func TestChild_DiesWithParent(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	path, _ := file(t, "stamps")
+	path, _ := tempPath(t, "stamps")
 	r := start(t, redistest.URLs(servers), "run", "--ttl", "3s", "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	time.Sleep(500 * time.Millisecond) // threads of redlock come and go: that must do no harm
-	before := size(t, path)
-	redistest.Eventually(t, "the command goes on", func() bool { return size(t, path) > before })
+	before := fileSize(t, path)
+	redistest.Eventually(t, "the command goes on", func() bool { return fileSize(t, path) > before })
 	_ = r.cmd.Process.Kill()
 	r.wait()
-	expectStill(t, path)
+	expectNoWrites(t, path)
 	start(t, redistest.URLs(servers), "run", "--wait", "30s", "job", "--", "true").expectText(0, "")
 }
 
 // The first process of a container is given all orphans there. They are zombies until it has waited for them.
-func TestOrphansOfAContainer(t *testing.T) {
+func TestChild_OrphansReapedAsPID1(t *testing.T) {
 	t.Parallel()
 	if err := exec.Command("unshare", "--user", "--pid", "--fork", "true").Run(); err != nil {
 		t.Skip("this test needs namespaces of its own: ", err)
 	}
 	script := "orphan=$(sleep 20 >/dev/null & echo $!); while kill $orphan 2>/dev/null; do sleep 0.02; done; exit 3"
-	r := &running{t: t, cmd: redlockCommand(redistest.URLs(redistest.Start(t, 3)), "run", "job", "--", "sh", "-c", script)}
+	r := &cliProcess{t: t, cmd: redlockCommand(redistest.URLs(redistest.Start(t, 3)), "run", "job", "--", "sh", "-c", script)}
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID,
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
 	}
-	r.begin()
+	r.start()
 	if code := r.wait(); code != 3 {
 		t.Errorf("exit code %d", code)
 	}
 }
 
 // systemd stops a service by a signal to each of its processes, or only to redlock (KillMode=mixed). The command gets one in both cases.
-func TestStopOfAService(t *testing.T) {
+func TestSignals_DeliveredOnceUnderSystemd(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	for _, all := range []bool{true, false} {
-		ready, isReady := file(t, "ready")
-		asked, isAsked := file(t, "asked")
+		ready, isReady := tempPath(t, "ready")
+		asked, isAsked := tempPath(t, "asked")
 		script := "exec 2>/dev/null; trap 'echo TERM; touch " + isAsked + "' TERM; trap 'exit 3' HUP; touch " + isReady + "; while :; do sleep 0.02 & wait; done" // traps run at once while it waits
-		r := startIn(t, []string{"INVOCATION_ID=1"}, nodes, "run", "job", "--", "sh", "-c", script)
+		r := startWithEnv(t, []string{"INVOCATION_ID=1"}, nodes, "run", "job", "--", "sh", "-c", script)
 		redistest.Eventually(t, "the command runs", exists(ready))
-		witness := awaitWitness(r, 0)
+		probe := awaitSignalProbe(r, 0)
 		if all {
 			for _, pid := range children(t, r.cmd.Process.Pid) {
 				_ = syscall.Kill(pid, syscall.SIGTERM)
@@ -67,7 +67,7 @@ func TestStopOfAService(t *testing.T) {
 		}
 		_ = r.cmd.Process.Signal(syscall.SIGTERM)
 		if all {
-			awaitWitness(r, witness)
+			awaitSignalProbe(r, probe)
 		}
 		redistest.Eventually(t, "the command was asked to end", exists(asked))
 		_ = r.cmd.Process.Signal(syscall.SIGHUP) // only redlock gets it
@@ -78,14 +78,14 @@ func TestStopOfAService(t *testing.T) {
 	}
 }
 
-// awaitWitness waits for a witness other than the last one.
-func awaitWitness(r *running, last int) (witness int) {
+// awaitSignalProbe waits for a witness other than the last one.
+func awaitSignalProbe(r *cliProcess, last int) (probe int) {
 	r.t.Helper()
 	redistest.Eventually(r.t, "there is a witness", func() bool {
-		witness = children(r.t, r.cmd.Process.Pid)["cat"]
-		return witness != 0 && witness != last
+		probe = children(r.t, r.cmd.Process.Pid)["cat"]
+		return probe != 0 && probe != last
 	})
-	return witness
+	return probe
 }
 
 // children returns the ids of a process's children by their names.
@@ -109,7 +109,7 @@ func children(t *testing.T, parent int) map[string]int {
 
 // pty is a terminal with a shell that runs redlock as a job.
 type pty struct {
-	*running
+	*cliProcess
 	master *os.File
 	output redistest.Log
 }
@@ -134,11 +134,11 @@ func startPTY(t *testing.T, nodes []string, args ...string) *pty {
 		t.Fatal(err)
 	}
 	defer slave.Close()
-	p := &pty{running: &running{t: t, cmd: redlockCommand(nodes)}, master: master}
+	p := &pty{cliProcess: &cliProcess{t: t, cmd: redlockCommand(nodes)}, master: master}
 	p.cmd.Path, p.cmd.Args = "/bin/sh", append([]string{"sh", "-m", "-c", `"$0" "$@"; exit $?`, program(redlockName)}, args...)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	p.begin()
+	p.start()
 	go p.read()
 	return p
 }
@@ -154,8 +154,8 @@ func (p *pty) read() {
 	}
 }
 
-// see waits until a text was shown.
-func (p *pty) see(text string) {
+// awaitOutput waits until a text was shown.
+func (p *pty) awaitOutput(text string) {
 	p.t.Helper()
 	redistest.Eventually(p.t, "the terminal shows "+text, func() bool { return strings.Contains(p.output.String(), text) })
 }
@@ -167,7 +167,7 @@ func (p *pty) enter(keys string) {
 	}
 }
 
-func (p *pty) end(code int) {
+func (p *pty) expectExit(code int) {
 	p.t.Helper()
 	if got := p.wait(); got != code {
 		p.t.Errorf("exit code %d, want %d; output %q", got, code, p.output.String())
@@ -176,25 +176,25 @@ func (p *pty) end(code int) {
 
 // A command in a group of its own is in the background; it gets the terminal when it reads from it. Ctrl-Z stops
 // neither it nor the extensions.
-func TestTerminal(t *testing.T) {
+func TestChild_GetsTerminalOnRead(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	const ctrlC, ctrlZ = "\x03", "\x1a"
 
 	p := startPTY(t, nodes, "run", "read", "--", "sh", "-c", "echo ready; read a; echo got:$a; read b; echo got:$b; exit 7")
-	p.see("ready")
+	p.awaitOutput("ready")
 	p.enter(ctrlZ + "one\n")
-	p.see("got:one")
+	p.awaitOutput("got:one")
 	p.enter(ctrlZ + "two\n")
-	p.see("got:two")
-	p.end(7)
+	p.awaitOutput("got:two")
+	p.expectExit(7)
 
 	for _, first := range []string{"", "read a; "} { // in the background, and in the foreground
 		p = startPTY(t, nodes, "run", "interrupt", "--", "sh", "-c", "trap 'exit 8' INT; echo ready; "+first+"echo set; while :; do sleep 0.02; done")
-		p.see("ready")
+		p.awaitOutput("ready")
 		p.enter("\n")
-		p.see("set")
+		p.awaitOutput("set")
 		p.enter(ctrlC)
-		p.end(8)
+		p.expectExit(8)
 	}
 }

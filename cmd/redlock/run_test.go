@@ -19,8 +19,8 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// running is a redlock that was started by a test.
-type running struct {
+// cliProcess is a redlock that was started by a test.
+type cliProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	stdout bytes.Buffer
@@ -29,19 +29,19 @@ type running struct {
 }
 
 // start starts redlock with the nodes in its environment. It does not outlive the test.
-func start(t *testing.T, nodes []string, args ...string) *running {
+func start(t *testing.T, nodes []string, args ...string) *cliProcess {
 	t.Helper()
-	return startIn(t, nil, nodes, args...)
+	return startWithEnv(t, nil, nodes, args...)
 }
 
-// startIn is start with an environment added.
-func startIn(t *testing.T, env, nodes []string, args ...string) *running {
+// startWithEnv is start with an environment added.
+func startWithEnv(t *testing.T, env, nodes []string, args ...string) *cliProcess {
 	t.Helper()
-	r := &running{t: t, cmd: redlockCommand(nodes, args...)}
+	r := &cliProcess{t: t, cmd: redlockCommand(nodes, args...)}
 	r.cmd.Env = append(r.cmd.Env, env...)
 	r.cmd.Stdin = strings.NewReader("from stdin")
 	r.cmd.Stdout, r.cmd.Stderr = &r.stdout, &r.stderr
-	r.begin()
+	r.start()
 	return r
 }
 
@@ -56,7 +56,7 @@ func redlockCommand(nodes []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (r *running) begin() {
+func (r *cliProcess) start() {
 	r.t.Helper()
 	r.cmd.WaitDelay = 5 * time.Second // should somebody who holds a pipe be left
 	if err := r.cmd.Start(); err != nil {
@@ -68,7 +68,7 @@ func (r *running) begin() {
 }
 
 // wait returns the exit code, which is the shell's for a redlock that a signal ended.
-func (r *running) wait() int {
+func (r *cliProcess) wait() int {
 	r.t.Helper()
 	select {
 	case err := <-r.ended:
@@ -87,7 +87,7 @@ func (r *running) wait() int {
 }
 
 // expect checks the exit code, and that stderr is as many lines as said, with a text in them.
-func (r *running) expect(code, lines int, text string) {
+func (r *cliProcess) expect(code, lines int, text string) {
 	r.t.Helper()
 	r.expectText(code, text)
 	if stderr := r.stderr.String(); strings.Count(stderr, "\n") != lines {
@@ -96,7 +96,7 @@ func (r *running) expect(code, lines int, text string) {
 }
 
 // expectText checks the exit code, and that stderr has a text in it and is of redlock's form.
-func (r *running) expectText(code int, text string) {
+func (r *cliProcess) expectText(code int, text string) {
 	r.t.Helper()
 	got := r.wait()
 	stderr := r.stderr.String()
@@ -110,8 +110,8 @@ func (r *running) expectText(code int, text string) {
 	}
 }
 
-// file returns a path, and a shell word for it.
-func file(t *testing.T, name string) (path, quoted string) {
+// tempPath returns a path, and a shell word for it.
+func tempPath(t *testing.T, name string) (path, quoted string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), name)
 	return path, "'" + path + "'"
@@ -137,12 +137,12 @@ func awaitFree(t *testing.T, servers []*redistest.Server, name string) {
 	})
 }
 
-func TestRun(t *testing.T) {
+func TestRun_ExecutesCommand(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	nodes := redistest.URLs(servers)
-	plain, _ := file(t, "plain")
-	script, _ := file(t, "script")
+	plain, _ := tempPath(t, "plain")
+	script, _ := tempPath(t, "script")
 	writeFile(t, plain, "text", 0o600)
 	writeFile(t, script, "\x7fELF\x00", 0o700)
 	for _, test := range []struct {
@@ -198,11 +198,11 @@ func writeFile(t *testing.T, path, content string, mode os.FileMode) {
 	}
 }
 
-func TestEnvironment(t *testing.T) {
+func TestRun_SetsEnvironment(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	outer := []string{"REDLOCK_NAME=outer", "REDLOCK_TOKEN=1", "REDLOCK_HOLDER=outer", "KEPT=kept"}
-	r := startIn(t, outer, redistest.URLs(servers), "run", "a name", "--", "env")
+	r := startWithEnv(t, outer, redistest.URLs(servers), "run", "a name", "--", "env")
 	r.expect(0, 0, "")
 	for _, want := range []string{`REDLOCK_NAME=a name`, `REDLOCK_TOKEN=[1-9]\d{6,}`, `REDLOCK_HOLDER=[0-9a-f-]{36}`, `KEPT=kept`} {
 		if !regexp.MustCompile(`(?m)^` + want + `$`).MatchString(r.stdout.String()) {
@@ -218,14 +218,14 @@ func TestEnvironment(t *testing.T) {
 }
 
 // Of two at the same time one runs. The winner goes on until the other has given up.
-func TestOnlyOneRuns(t *testing.T) {
+func TestRun_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	_, ran := file(t, "ran")
-	on, goOn := file(t, "on")
+	_, ran := tempPath(t, "ran")
+	on, goOn := tempPath(t, "on")
 	script := "echo $$ >> " + ran + "; until [ -e " + goOn + " ]; do sleep 0.02; done"
-	both := []*running{nil, nil}
-	ended := make(chan *running, 2)
+	both := []*cliProcess{nil, nil}
+	ended := make(chan *cliProcess, 2)
 	for i := range both {
 		both[i] = start(t, redistest.URLs(servers), "run", "--wait", "0", "-E", "9", "job", "--", "sh", "-c", script)
 		go func() {
@@ -245,29 +245,29 @@ func TestOnlyOneRuns(t *testing.T) {
 	awaitFree(t, servers, "job")
 }
 
-func TestWait(t *testing.T) {
+func TestRun_WaitsForLock(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	nodes := redistest.URLs(servers)
-	held, touch := file(t, "held")
-	on, goOn := file(t, "on")
+	held, touch := tempPath(t, "held")
+	on, goOn := tempPath(t, "on")
 	holder := start(t, nodes, "run", "job", "--", "sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done")
 	redistest.Eventually(t, "the lock is held", exists(held))
-	alone := connections(t, servers[0])
+	alone := countClients(t, servers[0])
 
 	start(t, nodes, "run", "--wait", "0", "job", "--", "true").expect(75, 1, "not acquired")
 	start(t, nodes, "run", "--wait", "2s", "job", "--", "true").expectText(75, "wait expired: not acquired")
 	start(t, nodes, "run", "--wait", "1s", "-E", "0", "job", "--", "false").expectText(0, "not acquired")
 	start(t, nodes, "run", "--wait", "0", "-q", "job", "--", "true").expect(75, 0, "") // cron mails what is written
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		redistest.Eventually(t, "nobody waits", func() bool { return connections(t, servers[0]) == alone })
+		redistest.Eventually(t, "nobody waits", func() bool { return countClients(t, servers[0]) == alone })
 		waiting := start(t, nodes, "run", "job", "--", "true")
-		redistest.Eventually(t, "somebody waits", func() bool { return connections(t, servers[0]) > alone })
+		redistest.Eventually(t, "somebody waits", func() bool { return countClients(t, servers[0]) > alone })
 		_ = waiting.cmd.Process.Signal(sig)
 		waiting.expectText(128+int(sig), `ended while waiting for "job"`)
 	}
 
-	waiting := []*running{start(t, nodes, "run", "job", "--", "true"), start(t, nodes, "run", "--wait", "30s", "job", "--", "true")}
+	waiting := []*cliProcess{start(t, nodes, "run", "job", "--", "true"), start(t, nodes, "run", "--wait", "30s", "job", "--", "true")}
 	writeFile(t, on, "", 0o600)
 	holder.expect(0, 0, "")
 	for _, w := range waiting {
@@ -276,7 +276,7 @@ func TestWait(t *testing.T) {
 	awaitFree(t, servers, "job")
 }
 
-func TestNoQuorum(t *testing.T) {
+func TestRun_NoQuorum(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3, "--requirepass", "right")
 	var nodes []string
@@ -302,7 +302,7 @@ func TestNoQuorum(t *testing.T) {
 
 // That the user may not do something is told as that. Where few nodes refuse the user, it is worth waiting for the end
 // of an outage of others.
-func TestAdvice(t *testing.T) {
+func TestRun_AuthAdvice(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	var nodes []string
@@ -327,7 +327,7 @@ func TestAdvice(t *testing.T) {
 }
 
 // An even number of nodes is told, once, and changes nothing.
-func TestEvenNumberOfNodes(t *testing.T) {
+func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 4))
 	const warning = "redlock: warning: of 4 masters 1 may fail, the same as of 3: use 3 or 5\n"
@@ -339,8 +339,8 @@ func TestEvenNumberOfNodes(t *testing.T) {
 	start(t, others, "run", "job", "--", "true").expect(0, 0, "")
 }
 
-// connections is how many clients a server has.
-func connections(t *testing.T, s *redistest.Server) int {
+// countClients is how many clients a server has.
+func countClients(t *testing.T, s *redistest.Server) int {
 	t.Helper()
 	info, err := s.DB.Info(t.Context(), "clients").Result()
 	if err != nil {
@@ -356,7 +356,7 @@ func connections(t *testing.T, s *redistest.Server) int {
 
 func TestRun_ScriptWithoutInterpreterLine(t *testing.T) {
 	t.Parallel()
-	path, _ := file(t, "job")
+	path, _ := tempPath(t, "job")
 	writeFile(t, path, `test "$REDLOCK_NAME,$1" = "job,a b" && exit 7`, 0o700)
 	start(t, redistest.URLs(redistest.Start(t, 1)), "run", "job", "--", path, "a b").expect(7, 0, "")
 }
@@ -364,7 +364,7 @@ func TestRun_ScriptWithoutInterpreterLine(t *testing.T) {
 func TestRun_NoMinHoldIfNotStarted(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
-	path, _ := file(t, "job")
+	path, _ := tempPath(t, "job")
 	writeFile(t, path, "#!/no/such/interpreter\n", 0o700)
 	start(t, nodes, "run", "--min-hold", "1m", "a", "--", path).expect(exitNotFound, 1, "")
 	start(t, nodes, "run", "--min-hold", "1m", "b", "c", "--", path).expect(exitNotFound, 1, "")

@@ -14,7 +14,7 @@ import (
 )
 
 // Signals reach the whole group: here a process that the command started, and the command.
-func TestSignalsAreForwarded(t *testing.T) {
+func TestSignals_ForwardedToGroup(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	for _, sig := range []string{"INT", "TERM", "HUP", "QUIT"} {
@@ -33,7 +33,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 }
 
 // A shell ends its script when what it ran was ended by INT, not when that has only exited with 130.
-func TestTheSignalThatEndedTheCommandEndsRedlock(t *testing.T) {
+func TestSignals_RaisedOnExit(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
@@ -51,7 +51,7 @@ func TestTheSignalThatEndedTheCommandEndsRedlock(t *testing.T) {
 }
 
 // What nohup(1) had ignored stays ignored.
-func TestIgnoredSignals(t *testing.T) {
+func TestSignals_StayIgnored(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 1))
 	inner := "kill -HUP $PPID; sleep 0.3; kill -HUP $$; exit 4"
@@ -63,28 +63,28 @@ func TestIgnoredSignals(t *testing.T) {
 }
 
 // What the command leaves running in its group is gone when the lock is free, and redlock says so.
-func TestNothingIsLeftBehind(t *testing.T) {
+func TestRun_KillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	path, stamps := file(t, "stamps")
+	path, stamps := tempPath(t, "stamps")
 	script := program(stampName) + " " + stamps + " >/dev/null 2>&1 & until [ -s " + stamps + " ]; do sleep 0.01; done; exit 6"
 	r := start(t, redistest.URLs(servers), "run", "--kill-after", "50ms", "job", "--", "sh", "-c", script)
 	r.expect(6, 1, "killed the processes that the command had left running")
-	expectStill(t, path)
+	expectNoWrites(t, path)
 	awaitFree(t, servers, "job")
 }
 
-// expectStill checks that nobody writes to a file of stamps.
-func expectStill(t *testing.T, path string) {
+// expectNoWrites checks that nobody writes to a file of stamps.
+func expectNoWrites(t *testing.T, path string) {
 	t.Helper()
-	before := size(t, path)
+	before := fileSize(t, path)
 	time.Sleep(200 * time.Millisecond)
-	if after := size(t, path); after != before {
+	if after := fileSize(t, path); after != before {
 		t.Errorf("the stamps go on: %d bytes, then %d", before, after)
 	}
 }
 
-func size(t *testing.T, path string) int64 {
+func fileSize(t *testing.T, path string) int64 {
 	t.Helper()
 	info, err := os.Stat(path)
 	if err != nil {
@@ -94,16 +94,16 @@ func size(t *testing.T, path string) int64 {
 }
 
 // A command that nobody reads from any more is not redlock's end: the lock is released, the code passed on.
-func TestClosedPipe(t *testing.T) {
+func TestSignals_SurvivesClosedPipe(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &running{t: t, cmd: redlockCommand(redistest.URLs(servers), "run", "--ttl", "1s", "--max-hold", "200ms", "job", "--", "sleep", "20")}
+	r := &cliProcess{t: t, cmd: redlockCommand(redistest.URLs(servers), "run", "--ttl", "1s", "--max-hold", "200ms", "job", "--", "sleep", "20")}
 	r.cmd.Stderr = write
-	r.begin()
+	r.start()
 	_, _ = write.Close(), read.Close()
 	if code := r.wait(); code != exitLeaseLost {
 		t.Errorf("exit code %d", code)

@@ -28,7 +28,7 @@ holder's label: by default its host and process. Other libraries have no labels.
 
 // statusOptions are the flags of redlock status.
 type statusOptions struct {
-	fleet
+	clientConfig
 	asJSON bool
 	watch  bool
 	stderr io.Writer
@@ -42,20 +42,20 @@ func newStatusCommand() *cobra.Command {
 		Long:                  statusLong,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
-		Args:                  func(*cobra.Command, []string) error { return o.find() },
+		Args:                  func(*cobra.Command, []string) error { return o.load() },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.stderr = cmd.ErrOrStderr()
 			return o.run(cmd.Context(), cmd.OutOrStdout(), args)
 		},
 	}
-	o.register(cmd)
+	o.registerFlags(cmd)
 	cmd.Flags().BoolVar(&o.asJSON, "json", false, "write JSON, with the answer of each master")
 	cmd.Flags().BoolVar(&o.watch, "watch", false, "show it again every second, until Ctrl-C")
 	return cmd
 }
 
 func (o *statusOptions) run(ctx context.Context, out io.Writer, names []string) error {
-	client, err := o.look()
+	client, err := o.openInspector()
 	if err != nil {
 		return err
 	}
@@ -65,15 +65,15 @@ func (o *statusOptions) run(ctx context.Context, out io.Writer, names []string) 
 		show = func() error { return o.showLocks(ctx, out, client, names) }
 	}
 	for err = show(); o.watch; err = show() {
-		tell(o.stderr, err)
+		printError(o.stderr, err)
 		<-time.After(time.Second)
 		fmt.Fprintln(out)
 	}
 	return err
 }
 
-// lock is a lock of one kind, and its status.
-type lock struct {
+// lockStatus is a lockStatus of one kind, and its status.
+type lockStatus struct {
 	kind   string
 	handle interface {
 		Inspect(ctx context.Context) (*redlock.Status, error)
@@ -82,17 +82,17 @@ type lock struct {
 	*redlock.Status
 }
 
-// inspect returns all locks with that name that are in use, or the mutex if there are none. The name may also be that
+// inspectLocks returns all locks with that name that are in use, or the mutex if there are none. The name may also be that
 // of a group, as errors show it, with commas in it. If too few masters have answered, it returns both locks and an
 // error.
-func inspect(ctx context.Context, client *redlock.Client, name string) (found []lock, err error) {
-	all := []lock{
+func inspectLocks(ctx context.Context, client *redlock.Client, name string) (found []lockStatus, err error) {
+	all := []lockStatus{
 		{kind: "mutex", handle: client.Mutex(name)},
 		{kind: "semaphore", handle: client.Semaphore(name, redlock.MaxPermits)},
 		{kind: "read-write", handle: client.RWMutex(name)},
 	}
 	if names := strings.Split(name, ","); len(names) > 1 {
-		all = append(all, lock{kind: "group", handle: client.Group(names)})
+		all = append(all, lockStatus{kind: "group", handle: client.Group(names)})
 	}
 	for i := range all {
 		l := &all[i]
@@ -113,10 +113,10 @@ func inspect(ctx context.Context, client *redlock.Client, name string) (found []
 
 // showLocks shows the locks with these names. If there was an outage, it returns the last error.
 func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *redlock.Client, names []string) error {
-	var all []lock
+	var all []lockStatus
 	var outage error
 	for _, name := range names {
-		found, err := inspect(ctx, client, name)
+		found, err := inspectLocks(ctx, client, name)
 		if found == nil {
 			return err
 		}
@@ -126,42 +126,42 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 	err := writeLocks(out, all, o.asJSON)
 	for _, l := range all {
 		if outage == nil && len(l.Holders) == 0 && l.Waiting == 0 {
-			tell(o.stderr, listHint(o.Prefix, l.Name))
+			printError(o.stderr, listHint(o.Prefix, l.Name))
 		}
 	}
 	return errors.Join(err, outage)
 }
 
 // writeLocks writes JSON, or a table with one row for each holder.
-func writeLocks(out io.Writer, all []lock, asJSON bool) error {
+func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
 	if asJSON {
 		return writeJSON(out, locksJSON(all))
 	}
 	rows := [][]string{{"LOCK", "KIND", "STATE", "HOLDER", "HELD ON", "FOR", "ENDS IN", "WAITING"}}
 	for _, l := range all {
-		first := []string{l.Name, l.kind, state(l.State)}
+		first := []string{l.Name, l.kind, formatState(l.State)}
 		waiting := strconv.Itoa(l.Waiting)
 		if len(l.Holders) == 0 {
 			rows = append(rows, append(first, "-", "-", "-", "-", waiting))
 		}
 		for _, h := range l.Holders {
-			rows = append(rows, append(first, who(h), fmt.Sprintf("%d/%d", h.Nodes, len(l.Nodes)), age(h.Since), left(h.TTL), waiting))
+			rows = append(rows, append(first, formatHolder(h), fmt.Sprintf("%d/%d", h.Nodes, len(l.Nodes)), formatAge(h.Since), formatTTL(h.TTL), waiting))
 			first, waiting = []string{"", "", ""}, ""
 		}
 	}
 	return writeTable(out, rows)
 }
 
-// state says whether a lock is held. It avoids the word "full", as a semaphore may still have permits.
-func state(s redlock.State) string {
+// formatState says whether a lock is held. It avoids the word "full", as a semaphore may still have permits.
+func formatState(s redlock.State) string {
 	if s == redlock.StateFull {
 		return "held"
 	}
 	return string(s)
 }
 
-// who returns the name of a holder.
-func who(h redlock.Holder) string {
+// formatHolder returns the name of a holder.
+func formatHolder(h redlock.Holder) string {
 	name := cmp.Or(h.Label, "without a label")
 	switch {
 	case h.Released:
@@ -172,22 +172,22 @@ func who(h redlock.Holder) string {
 	return name
 }
 
-func age(since time.Time) string {
+func formatAge(since time.Time) string {
 	if since.IsZero() {
 		return "-"
 	}
-	return round(max(0, time.Since(since)))
+	return formatDuration(max(0, time.Since(since)))
 }
 
-func left(ttl time.Duration) string {
+func formatTTL(ttl time.Duration) string {
 	if ttl < 0 {
 		return "never"
 	}
-	return round(ttl)
+	return formatDuration(ttl)
 }
 
-// round rounds a time for people.
-func round(d time.Duration) string {
+// formatDuration rounds a time for people.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
 		return d.Round(10 * time.Microsecond).String()
@@ -211,21 +211,21 @@ func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *re
 	rows := [][]string{{"MASTER", "VOTES", "ROLE", "VERSION", "ROUND TRIP", "CLOCK"}}
 	for _, h := range all {
 		if h.Err != nil {
-			rows = append(rows, []string{h.Node, votes(h)})
+			rows = append(rows, []string{h.Node, formatVoting(h)})
 			continue
 		}
-		rows = append(rows, []string{h.Node, votes(h), cmp.Or(h.Role, "-"), cmp.Or(h.Version, "-"), round(h.Latency), fmt.Sprintf("%+.1fms", float64(h.Skew)/1e6)})
+		rows = append(rows, []string{h.Node, formatVoting(h), cmp.Or(h.Role, "-"), cmp.Or(h.Version, "-"), formatDuration(h.Latency), fmt.Sprintf("%+.1fms", float64(h.Skew)/1e6)})
 	}
 	return errors.Join(writeTable(out, rows), err)
 }
 
-// votes says whether a master votes.
-func votes(h redlock.NodeHealth) string {
+// formatVoting says whether a master formatVoting.
+func formatVoting(h redlock.NodeHealth) string {
 	switch {
 	case h.Err != nil:
 		return "no: " + h.Err.Error()
 	case h.Silent > 0:
-		return "in " + round(h.Silent)
+		return "in " + formatDuration(h.Silent)
 	case !h.Votes():
 		return "no: it is a replica"
 	default:

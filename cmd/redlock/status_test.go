@@ -17,8 +17,8 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// fleetUnderTest starts masters that REDLOCK_NODES names, and a client of them.
-func fleetUnderTest(t *testing.T) ([]*redistest.Server, *redlock.Client) {
+// startMasters starts masters that REDLOCK_NODES names, and a client of them.
+func startMasters(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 	t.Helper()
 	servers := redistest.Start(t, 3)
 	t.Setenv(nodesVariable, strings.Join(redistest.URLs(servers), ","))
@@ -29,7 +29,7 @@ func fleetUnderTest(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 	}
 	t.Cleanup(func() { _ = client.Close() })
 	// An acquire returns at a quorum, and would miss a new master whose quarantine is still unresolved.
-	if err := lockIt(t, client.Mutex("deploy", redlock.WithTTL(5*time.Second))).Release(t.Context()); err != nil {
+	if err := mustAcquire(t, client.Mutex("deploy", redlock.WithTTL(5*time.Second))).Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range servers {
@@ -40,7 +40,7 @@ func fleetUnderTest(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 	return servers, client
 }
 
-func lockIt(t *testing.T, l redlock.Locker) *redlock.Lease {
+func mustAcquire(t *testing.T, l redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.Acquire(t.Context())
 	if err != nil {
@@ -49,30 +49,30 @@ func lockIt(t *testing.T, l redlock.Locker) *redlock.Lease {
 	return lease
 }
 
-// tells runs redlock and checks its exit code and that it writes what matches, spaces aside. The machine may be busy with other things.
-func tells(t *testing.T, code int, want string, args ...string) string {
+// expectOutput runs redlock and checks its exit code and that it writes what matches, spaces aside. The machine may be busy with other things.
+func expectOutput(t *testing.T, code int, want string, args ...string) string {
 	t.Helper()
 	args = slices.Insert(args, 1, "--node-timeout", "3s")
-	got, stdout, stderr := inProcess(args...)
+	got, stdout, stderr := runInProcess(args...)
 	if got != code || !regexp.MustCompile(want).MatchString(regexp.MustCompile(` +`).ReplaceAllString(stdout+stderr, " ")) {
 		t.Errorf("redlock %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, code, want, stdout, stderr)
 	}
 	return stdout
 }
 
-func TestStatusOfLocks(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("job"))
-	lockIt(t, client.Semaphore("render", 5))
-	lockIt(t, client.RWMutex("render").Writer())
-	tells(t, 0, `(?s)LOCK .*`+
+func TestStatus_ShowsLocks(t *testing.T) {
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Mutex("job"))
+	mustAcquire(t, client.Semaphore("render", 5))
+	mustAcquire(t, client.RWMutex("render").Writer())
+	expectOutput(t, 0, `(?s)LOCK .*`+
 		`job mutex held web-3 3/3 [0-9.µm]+s [0-9.m]+s 0\n`+
 		`render semaphore held web-3 3/3 .*`+
 		`render read-write held web-3, writing 3/3 .*`+
 		`free mutex free - - - - 0\n$`, "status", "job", "render", "free")
 
 	var locks []lockJSON
-	if err := json.Unmarshal([]byte(tells(t, 0, "", "status", "--json", "job")), &locks); err != nil {
+	if err := json.Unmarshal([]byte(expectOutput(t, 0, "", "status", "--json", "job")), &locks); err != nil {
 		t.Fatal(err)
 	}
 	if l := locks[0]; l.Name != "job" || l.Token == 0 || len(l.Holders) != 1 || len(l.Nodes) != 3 || l.Nodes[2].Holders[0] != l.Holders[0].ID ||
@@ -81,32 +81,32 @@ func TestStatusOfLocks(t *testing.T) {
 	}
 
 	servers[0].Kill()
-	tells(t, 0, `job mutex partial web-3 2/3 `, "status", "job")
+	expectOutput(t, 0, `job mutex partial web-3 2/3 `, "status", "job")
 	servers[1].Kill()
-	tells(t, exitNoQuorum, `(?s)job mutex split web-3 1/3 .*no quorum`, "status", "job")
+	expectOutput(t, exitNoQuorum, `(?s)job mutex split web-3 1/3 .*no quorum`, "status", "job")
 }
 
-func TestStatusOfNodes(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("job")) // from then on they are not new
-	tells(t, 0, `(?s)MASTER .*127.0.0.1:\d+ yes master \d+\.[0-9.]+ [0-9.µm]+s [-+][0-9.]+ms\n.*127`, "status")
+func TestStatus_ShowsMasters(t *testing.T) {
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Mutex("job")) // from then on they are not new
+	expectOutput(t, 0, `(?s)MASTER .*127.0.0.1:\d+ yes master \d+\.[0-9.]+ [0-9.µm]+s [-+][0-9.]+ms\n.*127`, "status")
 	servers[1].Kill()
-	tells(t, 0, regexp.QuoteMeta(servers[1].Addr)+` no: .*connection refused`, "status")
+	expectOutput(t, 0, regexp.QuoteMeta(servers[1].Addr)+` no: .*connection refused`, "status")
 	var nodes []masterJSON
-	if err := json.Unmarshal([]byte(tells(t, 0, "", "status", "--json")), &nodes); err != nil {
+	if err := json.Unmarshal([]byte(expectOutput(t, 0, "", "status", "--json")), &nodes); err != nil {
 		t.Fatal(err)
 	}
 	if len(nodes) != 3 || nodes[0].Role != "master" || nodes[1].Error == "" {
 		t.Errorf("%+v", nodes)
 	}
 	servers[0].Kill()
-	tells(t, exitNoQuorum, `no quorum`, "status")
+	expectOutput(t, exitNoQuorum, `no quorum`, "status")
 }
 
 // Masters that have restarted do not vote for a while, also if nobody has asked them since. Who looks must find what run will.
-func TestStatusAndDoctorSeeWhatRunWill(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Mutex("job", redlock.WithTTL(time.Hour))) // a long lock does not prolong the quarantine
+func TestStatus_ShowsQuarantine(t *testing.T) {
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Mutex("job", redlock.WithTTL(time.Hour))) // a long lock does not prolong the quarantine
 	_ = client.Close()
 	restart := func() {
 		for _, s := range servers[:2] {
@@ -115,47 +115,47 @@ func TestStatusAndDoctorSeeWhatRunWill(t *testing.T) {
 			s.WaitUp()
 		}
 	}
-	tells(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s")
+	expectOutput(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s")
 	restart()
-	tells(t, exitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
-	tells(t, exitFailures, `too few masters vote`, "doctor")
-	tells(t, exitNoQuorum, `does not vote for another`, "run", "--wait", "0", "job", "--", "true")
-	tells(t, exitFailures, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`, "doctor", "--wait", "100ms")
+	expectOutput(t, exitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
+	expectOutput(t, exitFailures, `too few masters vote`, "doctor")
+	expectOutput(t, exitNoQuorum, `does not vote for another`, "run", "--wait", "0", "job", "--", "true")
+	expectOutput(t, exitFailures, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`, "doctor", "--wait", "100ms")
 	restart()
-	tells(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s", "--max-ttl", "5s")
+	expectOutput(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s", "--max-ttl", "5s")
 }
 
-func TestReleaseTakesALockFromItsHolder(t *testing.T) {
-	_, client := fleetUnderTest(t)
-	tells(t, exitFailure, `nobody holds "job"`, "release", "--yes", "job")
-	lease := lockIt(t, client.Mutex("job"))
-	tells(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`, "release", "--yes", "job")
+func TestRelease_RevokesLease(t *testing.T) {
+	_, client := startMasters(t)
+	expectOutput(t, exitFailure, `nobody holds "job"`, "release", "--yes", "job")
+	lease := mustAcquire(t, client.Mutex("job"))
+	expectOutput(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`, "release", "--yes", "job")
 	if err := lease.Verify(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {
 		t.Error(err)
 	}
 
-	first, second := lockIt(t, client.Semaphore("job", 2)), lockIt(t, client.Semaphore("job", 2))
-	tells(t, exitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`, "release", "--yes", "job")
-	tells(t, exitUsage, `with --holder`, "release", "--yes", "--holder", "1", "job")
+	first, second := mustAcquire(t, client.Semaphore("job", 2)), mustAcquire(t, client.Semaphore("job", 2))
+	expectOutput(t, exitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`, "release", "--yes", "job")
+	expectOutput(t, exitUsage, `with --holder`, "release", "--yes", "--holder", "1", "job")
 	status, err := client.Semaphore("job", 2).Inspect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	tells(t, 0, `lock is released`, "release", "--yes", "--holder", status.Holders[0].ID, "job")
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", status.Holders[0].ID, "job")
 	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); (a == nil) == (b == nil) {
 		t.Errorf("one of two permits should be lost: %v, %v", a, b)
 	}
 
-	first, second = lockIt(t, client.Semaphore("other", 2)), lockIt(t, client.Semaphore("other", 2))
-	tells(t, 0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as REDLOCK_HOLDER tells it
+	first, second = mustAcquire(t, client.Semaphore("other", 2)), mustAcquire(t, client.Semaphore("other", 2))
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as REDLOCK_HOLDER tells it
 	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); a != nil || !errors.Is(b, redlock.ErrLeaseLost) {
 		t.Errorf("the second permit should be lost: %v, %v", a, b)
 	}
 }
 
-func TestReleaseAsks(t *testing.T) {
-	_, client := fleetUnderTest(t)
-	lease := lockIt(t, client.Mutex("job"))
+func TestRelease_AsksForConfirmation(t *testing.T) {
+	_, client := startMasters(t)
+	lease := mustAcquire(t, client.Mutex("job"))
 	for _, tt := range []struct {
 		answer string
 		code   int

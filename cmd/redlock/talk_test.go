@@ -11,10 +11,10 @@ import (
 )
 
 // Who waits is told for whom, once. With --quiet nobody is.
-func TestAWaitIsNotSilent(t *testing.T) {
+func TestRun_ReportsWaiting(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
-	end := hold(t, nodes, "--label", "web-3", "job")
+	end := holdLock(t, nodes, "--label", "web-3", "job")
 	quiet := start(t, nodes, "run", "--quiet", "job", "--", "true") // first: it has waited for longer
 	told := start(t, nodes, "run", "job", "--", "true")
 	redistest.Eventually(t, "it says that it waits", func() bool { return strings.Contains(told.stderr.String(), "waiting") })
@@ -24,7 +24,7 @@ func TestAWaitIsNotSilent(t *testing.T) {
 }
 
 // A script under a lock runs another one that wants the same lock.
-func TestARunUnderItsOwnLockSaysSo(t *testing.T) {
+func TestRun_DetectsSelfDeadlock(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	inner := "REDLOCK_NODES=" + strings.Join(nodes, ",") + " " + program(redlockName) + " run --node-timeout 3s "
@@ -48,13 +48,13 @@ func TestARunUnderItsOwnLockSaysSo(t *testing.T) {
 	}
 }
 
-func TestALineThatIsNoCommandGetsAHint(t *testing.T) {
+func TestRun_SuggestsShell(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"redis://127.0.0.1:1"}
 	start(t, nodes, "run", "job", "--", "cd /srv && ./report.sh").expect(exitNotFound, 1, `use a shell: -- sh -c "cd /srv && ./report.sh"`)
 }
 
-func TestTheCommandKnowsItsPermit(t *testing.T) {
+func TestRun_ExportsPermit(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	r := start(t, nodes, "run", "--permits", "1", "job", "--", "sh", "-c", "echo permit $REDLOCK_PERMIT")
@@ -65,20 +65,20 @@ func TestTheCommandKnowsItsPermit(t *testing.T) {
 }
 
 // The name of a group stands in errors with commas in it. Whoever copies that finds the lock.
-func TestTheNameOfAGroupCanBeLookedUp(t *testing.T) {
-	servers, client := fleetUnderTest(t)
-	lockIt(t, client.Group([]string{"orders", "invoices"}))
-	tells(t, 0, `invoices,orders group held web-3 3/3 `, "status", "invoices,orders")
+func TestStatus_AcceptsGroupName(t *testing.T) {
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Group([]string{"orders", "invoices"}))
+	expectOutput(t, 0, `invoices,orders group held web-3 3/3 `, "status", "invoices,orders")
 	servers[0].Kill()
-	tells(t, 0, `lock is released`, "release", "--yes", "invoices,orders")
-	tells(t, 0, `invoices mutex free`, "status", "invoices")
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "invoices,orders")
+	expectOutput(t, 0, `invoices mutex free`, "status", "invoices")
 }
 
-func TestTheLabelMayComeFromTheEnvironment(t *testing.T) {
-	fleetUnderTest(t)
+func TestRun_LabelFromEnvironment(t *testing.T) {
+	startMasters(t)
 	t.Setenv("REDLOCK_LABEL", "pod-7")
-	ready, isReady := file(t, "ready")
+	ready, isReady := tempPath(t, "ready")
 	start(t, strings.Split(os.Getenv(nodesVariable), ","), "run", "job", "--", "sh", "-c", "touch "+isReady+"; sleep 60")
 	redistest.Eventually(t, "it runs", exists(ready))
-	tells(t, 0, `job mutex held pod-7 `, "status", "job")
+	expectOutput(t, 0, `job mutex held pod-7 `, "status", "job")
 }

@@ -27,7 +27,7 @@ func (s *Settings) listError(i int) error {
 	if dotNetPattern.MatchString(strings.Join(s.URLs, ",")) {
 		return errors.New("it is a .NET connection string: write redis://:password@host:port, or rediss:// for TLS")
 	}
-	if !s.listed || !slices.ContainsFunc(s.URLs[:i+1], hasScheme) {
+	if !s.urlsFromEnv || !slices.ContainsFunc(s.URLs[:i+1], hasScheme) {
 		return nil
 	}
 	for _, rest := range s.URLs[i:] {
@@ -41,7 +41,7 @@ func (s *Settings) listError(i int) error {
 // isStraySeed reports whether address i continues a URL such as redis+cluster://a:1,b:2. As a master of its own, b:2
 // would give that cluster a second vote.
 func (s *Settings) isStraySeed(i int) bool {
-	return s.listed && i > 0 && topologyPattern.MatchString(s.URLs[i-1]) && hostPortPattern.MatchString(s.URLs[i])
+	return s.urlsFromEnv && i > 0 && topologyPattern.MatchString(s.URLs[i-1]) && hostPortPattern.MatchString(s.URLs[i])
 }
 
 func hasScheme(address string) bool { return strings.Contains(address, "://") }
@@ -53,7 +53,7 @@ func syntaxError(address string) error {
 	switch {
 	case len(list) == 0:
 		return errors.New("it is empty")
-	case quoted(address):
+	case isQuoted(address):
 		return errors.New("remove the quotes around the URL")
 	case address != strings.TrimSpace(address):
 		return errors.New("remove the white space around it")

@@ -21,9 +21,9 @@ type Settings struct {
 	NodeTimeout    time.Duration
 	RestartGuard   Switch
 
-	Name     func(variable string) string // returns the flag that is used instead of a variable, or the variable itself; nil: there are no flags
-	listed   bool                         // the URLs come from the variable
-	hasEmpty bool                         // the variable has an empty entry
+	Name        func(variable string) string // returns the flag that is used instead of a variable, or the variable itself; nil: there are no flags
+	urlsFromEnv bool                         // the URLs come from the variable
+	hasEmptyURL bool                         // the variable has an empty entry
 }
 
 // The variables that others need to know by name.
@@ -64,9 +64,9 @@ func (s *Settings) Read() error {
 	for _, v := range s.variables() {
 		text := strings.TrimSpace(os.Getenv(v.name))
 		switch {
-		case text == "" || s.name(v.name) != v.name:
+		case text == "" || s.sourceName(v.name) != v.name:
 			continue
-		case quoted(text):
+		case isQuoted(text):
 			return fmt.Errorf("%s stands in quotes: remove them (docker run --env-file does not)", v.name)
 		}
 		switch field := v.field.(type) {
@@ -79,8 +79,8 @@ func (s *Settings) Read() error {
 			}
 			*field = d
 		case *[]string:
-			s.listed = true
-			*field, s.hasEmpty = splitList(text)
+			s.urlsFromEnv = true
+			*field, s.hasEmptyURL = splitList(text)
 		case *Switch:
 			if err := field.Set(text); err != nil {
 				return fmt.Errorf("%s is %q: %w", v.name, text, err)
@@ -90,14 +90,14 @@ func (s *Settings) Read() error {
 	return nil
 }
 
-// name returns what a person has to change: a variable, or the flag that is used instead.
-func (s *Settings) name(variable string) string {
+// sourceName returns what a person has to change: a variable, or the flag that is used instead.
+func (s *Settings) sourceName(variable string) string {
 	if s.Name == nil {
 		return variable
 	}
 	return s.Name(variable)
 }
 
-func quoted(text string) bool {
+func isQuoted(text string) bool {
 	return text != "" && strings.ContainsAny(text[:1], `"'`) && strings.HasSuffix(text, text[:1])
 }

@@ -12,7 +12,7 @@ import (
 
 // Secrets and files end with a line feed. Pods that share a template may have an empty value where others have a real
 // one.
-func TestWhiteSpaceCountsForNothing(t *testing.T) {
+func TestRead_TrimsWhiteSpace(t *testing.T) {
 	for _, v := range (&Settings{}).variables() {
 		text := "5s"
 		switch v.name {
@@ -44,7 +44,7 @@ func TestWhiteSpaceCountsForNothing(t *testing.T) {
 	}
 }
 
-func TestQuotesAreNamed(t *testing.T) {
+func TestRead_RejectsQuotes(t *testing.T) {
 	for _, v := range (&Settings{}).variables() {
 		for _, quote := range []string{`"`, "'"} {
 			t.Setenv(v.name, quote+"hunter2"+quote)
@@ -60,7 +60,7 @@ func TestQuotesAreNamed(t *testing.T) {
 	}
 }
 
-func TestThePasswordIsForURLsWithoutOne(t *testing.T) {
+func TestMasters_URLPasswordWins(t *testing.T) {
 	s := Settings{URLs: []string{"redis://a", "redis://own@b", "redis://own:secret@c", "redis://:secret@d"}, User: "locker", Password: "a/b#c?d%e,f"}
 	masters, err := s.Masters()
 	if err != nil {
@@ -73,7 +73,7 @@ func TestThePasswordIsForURLsWithoutOne(t *testing.T) {
 	}
 }
 
-func TestCertificatesThatAreOfNoUse(t *testing.T) {
+func TestMasters_RejectsUnusableCertificates(t *testing.T) {
 	cert, key := redistest.Certificate(t)
 	other, _ := redistest.Certificate(t)
 	none := filepath.Join(t.TempDir(), "none.pem")
@@ -105,7 +105,7 @@ func TestCertificatesThatAreOfNoUse(t *testing.T) {
 	}
 }
 
-func TestThePageListsAllVariables(t *testing.T) {
+func TestVariables_Documented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)

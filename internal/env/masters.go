@@ -24,7 +24,7 @@ type Master struct {
 // Masters returns how to connect to each master. It fails for a malformed address, which it never shows, and for
 // certificates that cannot be used.
 func (s *Settings) Masters() ([]Master, error) {
-	secure, err := s.certificates()
+	tlsFiles, err := s.loadTLSConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -38,12 +38,12 @@ func (s *Settings) Masters() ([]Master, error) {
 			return nil, fmt.Errorf("master %d of %d has a malformed URL (not shown, as it may contain a password): %w",
 				i+1, len(s.URLs), cmp.Or(s.listError(i), err))
 		}
-		user, password, config := m.security()
+		user, password, config := m.credentials()
 		switch {
-		case secure != nil && config == nil:
+		case tlsFiles != nil && config == nil:
 			return nil, fmt.Errorf("you have set TLS certificates, but the URL of master %d of %d is not for TLS: begin it with rediss://", i+1, len(s.URLs))
-		case secure != nil:
-			config.RootCAs, config.GetClientCertificate = secure.RootCAs, secure.GetClientCertificate
+		case tlsFiles != nil:
+			config.RootCAs, config.GetClientCertificate = tlsFiles.RootCAs, tlsFiles.GetClientCertificate
 		}
 		if *password == "" {
 			*user, *password = cmp.Or(*user, s.User), s.Password
@@ -53,8 +53,8 @@ func (s *Settings) Masters() ([]Master, error) {
 	return masters, nil
 }
 
-// security returns the fields that the environment can complete.
-func (m Master) security() (user, password *string, config *tls.Config) {
+// credentials returns the fields that the environment can complete.
+func (m Master) credentials() (user, password *string, config *tls.Config) {
 	switch {
 	case m.Sentinel != nil:
 		return &m.Sentinel.Username, &m.Sentinel.Password, m.Sentinel.TLSConfig
@@ -100,8 +100,8 @@ func (m Master) NewClient(timeout time.Duration) redis.UniversalClient {
 	}
 }
 
-// certificates returns the TLS settings from the files, or nil if there are no files.
-func (s *Settings) certificates() (*tls.Config, error) {
+// loadTLSConfig returns the TLS settings from the files, or nil if there are no files.
+func (s *Settings) loadTLSConfig() (*tls.Config, error) {
 	if s.CA+s.Cert+s.Key == "" {
 		return nil, nil
 	}
@@ -109,11 +109,11 @@ func (s *Settings) certificates() (*tls.Config, error) {
 	if s.CA != "" {
 		text, err := os.ReadFile(s.CA)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.name(tlsCA), err)
+			return nil, fmt.Errorf("%s: %w", s.sourceName(tlsCA), err)
 		}
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s: %s contains no certificate: use a PEM file", s.name(tlsCA), s.CA)
+			return nil, fmt.Errorf("%s: %s contains no certificate: use a PEM file", s.sourceName(tlsCA), s.CA)
 		}
 	}
 	if s.Cert+s.Key != "" {
@@ -123,7 +123,7 @@ func (s *Settings) certificates() (*tls.Config, error) {
 			return &pair, err
 		}
 		if _, err := c.GetClientCertificate(nil); err != nil {
-			return nil, fmt.Errorf("cannot use %s (%s) and %s (%s): %w", s.name(tlsCert), cert, s.name(tlsKey), key, err)
+			return nil, fmt.Errorf("cannot use %s (%s) and %s (%s): %w", s.sourceName(tlsCert), cert, s.sourceName(tlsKey), key, err)
 		}
 	}
 	return c, nil

@@ -10,7 +10,7 @@ type Warning struct{ Problem, Consequence, Advice string }
 
 // Warnings returns the warnings about the addresses. masters is the result of [Settings.Masters].
 func (s *Settings) Warnings(masters []Master) (warnings []Warning) {
-	if s.hasEmpty {
+	if s.hasEmptyURL {
 		warnings = append(warnings, Warning{
 			Nodes + " has an empty entry",
 			"If a master is missing, processes with the full list can hold the same lock as this one.",

@@ -30,13 +30,13 @@ The command fails if two workers held the same lock at the same time, if a token
 not greater than all earlier ones, or if the store accepted a late write or refused a
 good one.`
 
-// names are the locks that the workers share.
-var names = []string{"orders", "invoices", "reports"}
+// lockNames are the locks that the workers share.
+var lockNames = []string{"orders", "invoices", "reports"}
 
 // Command returns the command `redlock demo`.
 func Command() *cobra.Command {
-	var lasts time.Duration
-	var broken string
+	var duration time.Duration
+	var bugName string
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Watch a dozen workers share a few locks while masters fail",
@@ -46,8 +46,8 @@ func Command() *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := cobra.NoArgs(cmd, args)
-			if _, known := sabotages[broken]; !known {
-				err = fmt.Errorf("--break %s: want quorum, drift or token", broken)
+			if _, known := bugs[bugName]; !known {
+				err = fmt.Errorf("--break %s: want quorum, drift or token", bugName)
 			}
 			if err != nil {
 				return cmd.FlagErrorFunc()(cmd, err)
@@ -57,53 +57,53 @@ func Command() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt) // the summary is printed all the same
 			defer stop()
-			return run(ctx, cmd.OutOrStdout(), lasts, broken)
+			return run(ctx, cmd.OutOrStdout(), duration, bugName)
 		},
 	}
-	cmd.Flags().DurationVar(&lasts, "for", 20*time.Second, "how long to run")
-	cmd.Flags().StringVar(&broken, "break", "", "build a `MISTAKE` into every client, to see the demo fail: quorum, drift or token")
+	cmd.Flags().DurationVar(&duration, "for", 20*time.Second, "how long to run")
+	cmd.Flags().StringVar(&bugName, "break", "", "build a `MISTAKE` into every client, to see the demo fail: quorum, drift or token")
 	return cmd
 }
 
 // run lets workers work and masters fail until the time is over, ctx ends or a lock has failed. In the last case it
 // returns an error.
-func run(ctx context.Context, out io.Writer, lasts time.Duration, broken string) error {
-	ctx, end := context.WithTimeout(ctx, lasts)
-	defer end()
+func run(ctx context.Context, out io.Writer, duration time.Duration, bugName string) error {
+	ctx, cancel := context.WithTimeout(ctx, duration)
+	defer cancel()
 	l, s, masters := newLedger(out), &store{rows: map[string]hold{}}, newMasters()
-	l.say("%d workers share the locks %s, on %d masters in memory, for %v", workers, strings.Join(names, ", "), len(masters), lasts)
-	if broken != "" {
-		l.say("built-in mistake: %s", sabotages[broken].mistake)
+	l.logf("%d workers share the locks %s, on %d masters in memory, for %v", workers, strings.Join(lockNames, ", "), len(masters), duration)
+	if bugName != "" {
+		l.logf("built-in mistake: %s", bugs[bugName].description)
 	}
 	var tasks sync.WaitGroup
 	for i := range workers {
-		client, err := connect(masters, sabotages[broken])
+		client, err := connect(masters, bugs[bugName])
 		if err != nil {
 			return err
 		}
-		w := &worker{name: fmt.Sprintf("worker %d", i+1), sleepy: i == workers-1, client: client, store: s, ledger: l}
-		tasks.Go(func() { w.work(ctx) })
+		w := &worker{name: fmt.Sprintf("worker %d", i+1), pauses: i == workers-1, client: client, store: s, ledger: l}
+		tasks.Go(func() { w.run(ctx) })
 	}
-	tasks.Go(func() { harm(ctx, masters, l) })
-	for sleep(ctx, time.Second) && l.tally().breaches() == 0 {
-		l.progress()
+	tasks.Go(func() { injectFaults(ctx, masters, l) })
+	for sleep(ctx, time.Second) && l.tally().violations() == 0 {
+		l.printProgress()
 	}
-	end()
+	cancel()
 	tasks.Wait()
-	l.summary()
-	return verdict(l.tally(), broken)
+	l.printSummary()
+	return verdict(l.tally(), bugName)
 }
 
 // verdict returns nil if the locks held, and there were any.
-func verdict(t tally, broken string) error {
-	failed := t.breaches() > 0
+func verdict(t tally, bugName string) error {
+	failed := t.violations() > 0
 	switch {
-	case failed && broken != "":
-		return fmt.Errorf("the lock failed, as --break=%s makes it", broken)
+	case failed && bugName != "":
+		return fmt.Errorf("the lock failed, as --break=%s makes it", bugName)
 	case failed:
 		return errors.New("the lock failed")
-	case broken != "":
-		return fmt.Errorf("--break=%s went unnoticed", broken)
+	case bugName != "":
+		return fmt.Errorf("--break=%s went unnoticed", bugName)
 	case t.leases == 0:
 		return errors.New("no lease was granted")
 	default:

@@ -15,10 +15,10 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // simulate is a run in a time of its own: the processor is never too slow for it.
-func simulate(t *testing.T, lasts time.Duration, broken string) (output string, err error) {
+func simulate(t *testing.T, duration time.Duration, bugName string) (output string, err error) {
 	t.Helper()
 	var out bytes.Buffer
-	synctest.Test(t, func(t *testing.T) { err = run(t.Context(), &out, lasts, broken) })
+	synctest.Test(t, func(t *testing.T) { err = run(t.Context(), &out, duration, bugName) })
 	return out.String(), err
 }
 
@@ -27,7 +27,7 @@ var (
 	muchHappened  = regexp.MustCompile(`leases +\d{3,}\n +hand-overs +\d{3,}\n +faults survived +(\d\d) of (\d\d)\n +stale writes refused +[1-9]`)
 )
 
-func TestAnHonestRun(t *testing.T) {
+func TestDemo_SurvivesFaults(t *testing.T) {
 	t.Parallel()
 	output, err := simulate(t, 40*time.Second, "")
 	if err != nil || !nothingBroken.MatchString(output) {
@@ -43,25 +43,25 @@ func TestAnHonestRun(t *testing.T) {
 	}
 }
 
-func TestSabotageIsNoticed(t *testing.T) {
+func TestDemo_DetectsInjectedBugs(t *testing.T) {
 	t.Parallel()
-	for _, broken := range []string{"quorum", "drift", "token"} {
-		t.Run(broken, func(t *testing.T) {
+	for _, bugName := range []string{"quorum", "drift", "token"} {
+		t.Run(bugName, func(t *testing.T) {
 			t.Parallel()
-			output, err := simulate(t, time.Minute, broken)
-			if err == nil || err.Error() != "the lock failed, as --break="+broken+" makes it" || !strings.Contains(output, "THE LOCK FAILED") {
+			output, err := simulate(t, time.Minute, bugName)
+			if err == nil || err.Error() != "the lock failed, as --break="+bugName+" makes it" || !strings.Contains(output, "THE LOCK FAILED") {
 				t.Errorf("%v after\n%s", err, output)
 			}
 		})
 	}
 }
 
-func TestVerdict(t *testing.T) {
+func TestVerdict_NamesFailure(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		tally  tally
-		broken string
-		want   string // "": none
+		tally   tally
+		bugName string
+		want    string // "": none
 	}{
 		{tally{leases: 1}, "", ""},
 		{tally{}, "", "no lease was granted"},
@@ -69,7 +69,7 @@ func TestVerdict(t *testing.T) {
 		{tally{leases: 1}, "drift", "--break=drift went unnoticed"},
 	} {
 		got := ""
-		if err := verdict(tt.tally, tt.broken); err != nil {
+		if err := verdict(tt.tally, tt.bugName); err != nil {
 			got = err.Error()
 		}
 		if got != tt.want {
@@ -89,7 +89,7 @@ func execute(ctx context.Context, args ...string) (output string, err error) {
 	return out.String(), err
 }
 
-func TestInterrupted(t *testing.T) {
+func TestDemo_SummarizesOnInterrupt(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
@@ -98,7 +98,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-func TestArgumentsThatAreNotAcceptable(t *testing.T) {
+func TestDemo_RejectsInvalidArguments(t *testing.T) {
 	t.Parallel()
 	for want, args := range map[string][]string{
 		"want quorum, drift or token": {"--break", "everything"},

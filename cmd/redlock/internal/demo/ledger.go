@@ -10,8 +10,8 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// examples is how many failures of each kind are printed. All of them are counted.
-const examples = 3
+// maxPrintedViolations is how many failures of each kind are printed. All of them are counted.
+const maxPrintedViolations = 3
 
 // hold is what a worker did under one lease. A worker first reads the time, and then checks that its lease is still
 // valid. So the lease was valid at that time, even if the worker was paused in between. Therefore two holds of one name
@@ -30,69 +30,69 @@ func (h hold) String() string { return fmt.Sprintf("%s (token %d)", h.worker, h.
 type tally struct {
 	leases, handOvers int
 	faults, survived  int // survived: locks were granted meanwhile
-	refused           int // late writes that the store refused
+	staleRefused      int // late writes that the store refused
 
 	// The ways in which a lock can fail its users.
-	accepted  int // the store accepted a write after the next holder had written
-	wronged   int // the store refused a write although the lease was valid
-	disorders int // a token was not greater than an earlier one
-	overlaps  int // two workers held a lock at the same time
+	staleAccepted int // the store accepted a write after the next holder had written
+	validRefused  int // the store refused a write although the lease was valid
+	outOfOrder    int // a token was not greater than an earlier one
+	overlaps      int // two workers held a lock at the same time
 }
 
-func (t tally) breaches() int { return t.accepted + t.wronged + t.disorders + t.overlaps }
+func (t tally) violations() int { return t.staleAccepted + t.validRefused + t.outOfOrder + t.overlaps }
 
 // ledger records who worked when, prints what happens, and finds out whether the locks held. It is safe for concurrent
 // use.
 type ledger struct {
 	start time.Time
 
-	mu     sync.Mutex
-	out    io.Writer
-	atWork map[string]string // worker, by name of the lock
-	holds  map[string][]hold // holds that have ended, by name of the lock
-	count  tally
+	mu      sync.Mutex
+	out     io.Writer
+	holders map[string]string // worker, by name of the lock
+	holds   map[string][]hold // holds that have ended, by name of the lock
+	count   tally
 }
 
 func newLedger(out io.Writer) *ledger {
-	return &ledger{start: time.Now(), out: out, atWork: map[string]string{}, holds: map[string][]hold{}}
+	return &ledger{start: time.Now(), out: out, holders: map[string]string{}, holds: map[string][]hold{}}
 }
 
 // now is the time since the start, by the monotonic clock.
 func (l *ledger) now() time.Duration { return time.Since(l.start) }
 
-// say prints a line.
-func (l *ledger) say(format string, args ...any) {
+// logf prints a line.
+func (l *ledger) logf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.print(format, args...)
+	l.logfLocked(format, args...)
 }
 
-// print is say for callers that hold mu.
-func (l *ledger) print(format string, args ...any) {
+// logfLocked is say for callers that hold mu.
+func (l *ledger) logfLocked(format string, args ...any) {
 	fmt.Fprintf(l.out, "%5.1fs  %s\n", l.now().Seconds(), fmt.Sprintf(format, args...))
 }
 
-// breach counts and prints a proof that the lock has failed.
-func (l *ledger) breach(count *int, format string, args ...any) {
+// recordViolation counts and prints a proof that the lock has failed.
+func (l *ledger) recordViolation(count *int, format string, args ...any) {
 	*count++
-	if *count <= examples {
-		l.print("THE LOCK FAILED  "+format, args...)
+	if *count <= maxPrintedViolations {
+		l.logfLocked("THE LOCK FAILED  "+format, args...)
 	}
 }
 
-// begin records that a worker has begun.
-func (l *ledger) begin(h hold) {
+// beginHold records that a worker has begun.
+func (l *ledger) beginHold(h hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.count.leases++
-	l.atWork[h.name] = h.worker
+	l.holders[h.name] = h.worker
 }
 
-// end records that a worker has ended. It compares the hold with all others of the name, until it finds a failure.
-func (l *ledger) end(h hold) {
+// endHold records that a worker has ended. It compares the hold with all others of the name, until it finds a failure.
+func (l *ledger) endHold(h hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.atWork, h.name)
+	delete(l.holders, h.name)
 	others := l.holds[h.name]
 	l.holds[h.name] = append(others, h)
 	if n := len(others); n > 0 && others[n-1].worker != h.worker {
@@ -105,37 +105,37 @@ func (l *ledger) end(h hold) {
 		}
 		switch {
 		case b.first < a.last: // they may touch, as a coarse clock may return the same time twice
-			l.breach(&l.count.overlaps, "%s: %v worked until %.6fs, but %v from %.6fs", h.name, a, a.last.Seconds(), b, b.first.Seconds())
+			l.recordViolation(&l.count.overlaps, "%s: %v worked until %.6fs, but %v from %.6fs", h.name, a, a.last.Seconds(), b, b.first.Seconds())
 			return
 		case b.token <= a.token:
-			l.breach(&l.count.disorders, "%s: the token of %v is not greater than that of %v before it", h.name, b, a)
+			l.recordViolation(&l.count.outOfOrder, "%s: the token of %v is not greater than that of %v before it", h.name, b, a)
 			return
 		}
 	}
 }
 
-// accepted checks a write that the store has accepted. before is the write that it has replaced.
-func (l *ledger) accepted(h, before hold) {
+// recordAccepted checks a write that the store has recordAccepted. before is the write that it has replaced.
+func (l *ledger) recordAccepted(h, before hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h.last < before.first {
-		l.breach(&l.count.accepted, "%s: the store accepted a late write of %v after %v had written", h.name, h, before)
+		l.recordViolation(&l.count.staleAccepted, "%s: the store accepted a late write of %v after %v had written", h.name, h, before)
 	}
 }
 
-// refused checks a write that the store has refused. valid says whether the writer's lease was still valid after that.
-func (l *ledger) refused(h hold, valid bool) {
+// recordRefused checks a write that the store has recordRefused. valid says whether the writer's lease was still valid after that.
+func (l *ledger) recordRefused(h hold, valid bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if valid {
-		l.breach(&l.count.wronged, "%s: the store refused a write of %v, whose lease was valid", h.name, h)
+		l.recordViolation(&l.count.validRefused, "%s: the store refused a write of %v, whose lease was valid", h.name, h)
 		return
 	}
-	l.count.refused++
+	l.count.staleRefused++
 }
 
-// survived records that a fault is over.
-func (l *ledger) survived(yes bool) {
+// recordFault records that a fault is over.
+func (l *ledger) recordFault(yes bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.count.faults++
@@ -150,23 +150,23 @@ func (l *ledger) tally() tally {
 	return l.count
 }
 
-// progress prints who is working.
-func (l *ledger) progress() {
+// printProgress prints who is working.
+func (l *ledger) printProgress() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var line strings.Builder
-	for _, name := range names {
-		worker := l.atWork[name]
+	for _, name := range lockNames {
+		worker := l.holders[name]
 		if worker == "" {
 			worker = "-"
 		}
 		fmt.Fprintf(&line, "%s: %-11s", name, worker)
 	}
-	l.print("%s%d leases, %d overlaps", line.String(), l.count.leases, l.count.overlaps)
+	l.logfLocked("%s%d leases, %d overlaps", line.String(), l.count.leases, l.count.overlaps)
 }
 
-// summary prints the result of the run.
-func (l *ledger) summary() {
+// printSummary prints the result of the run.
+func (l *ledger) printSummary() {
 	t := l.tally()
 	fmt.Fprintf(l.out, `
 after %v
@@ -178,5 +178,5 @@ after %v
   good writes refused    %d
   tokens out of order    %d
   overlaps               %d
-`, l.now().Round(time.Second/10), t.leases, t.handOvers, t.survived, t.faults, t.refused, t.accepted, t.wronged, t.disorders, t.overlaps)
+`, l.now().Round(time.Second/10), t.leases, t.handOvers, t.survived, t.faults, t.staleRefused, t.staleAccepted, t.validRefused, t.outOfOrder, t.overlaps)
 }

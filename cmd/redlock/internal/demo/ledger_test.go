@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTheLedgerComparesHolds(t *testing.T) {
+func TestLedger_ComparesHolds(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		what  string
@@ -20,46 +20,46 @@ func TestTheLedgerComparesHolds(t *testing.T) {
 		{"overlap", []hold{{"a", "1", 1, 0, 4}, {"a", "2", 2, 3, 9}}, tally{leases: 2, handOvers: 1, overlaps: 1}},
 		{"one within the other", []hold{{"a", "2", 2, 3, 4}, {"a", "1", 1, 0, 9}}, tally{leases: 2, handOvers: 1, overlaps: 1}},
 		{"overlap with an earlier one", []hold{{"a", "1", 1, 0, 1}, {"a", "2", 2, 4, 9}, {"a", "3", 3, 3, 5}}, tally{leases: 3, handOvers: 2, overlaps: 1}},
-		{"token given twice", []hold{{"a", "1", 7, 0, 4}, {"a", "2", 7, 5, 9}}, tally{leases: 2, handOvers: 1, disorders: 1}},
-		{"lower token", []hold{{"a", "1", 7, 0, 1}, {"a", "2", 8, 2, 3}, {"a", "3", 7, 5, 9}}, tally{leases: 3, handOvers: 2, disorders: 1}},
+		{"token given twice", []hold{{"a", "1", 7, 0, 4}, {"a", "2", 7, 5, 9}}, tally{leases: 2, handOvers: 1, outOfOrder: 1}},
+		{"lower token", []hold{{"a", "1", 7, 0, 1}, {"a", "2", 8, 2, 3}, {"a", "3", 7, 5, 9}}, tally{leases: 3, handOvers: 2, outOfOrder: 1}},
 	} {
 		var out bytes.Buffer
 		l := newLedger(&out)
 		for _, h := range tt.holds {
-			l.begin(h)
-			l.end(h)
+			l.beginHold(h)
+			l.endHold(h)
 		}
-		if got := l.tally(); got != tt.want || strings.Count(out.String(), "THE LOCK FAILED") != got.breaches() {
+		if got := l.tally(); got != tt.want || strings.Count(out.String(), "THE LOCK FAILED") != got.violations() {
 			t.Errorf("%s: got %+v, want %+v\n%s", tt.what, got, tt.want, out.String())
 		}
 	}
 }
 
-func TestTheLedgerJudgesWrites(t *testing.T) {
+func TestLedger_ClassifiesWrites(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	l := newLedger(&out)
 	old, successor := hold{"a", "1", 1, 0, 4}, hold{"a", "2", 2, 5, 9}
-	l.accepted(old, hold{})
-	l.accepted(successor, old)
-	l.accepted(successor, successor)
-	l.refused(old, false)
-	if got, want := l.tally(), (tally{refused: 1}); got != want {
+	l.recordAccepted(old, hold{})
+	l.recordAccepted(successor, old)
+	l.recordAccepted(successor, successor)
+	l.recordRefused(old, false)
+	if got, want := l.tally(), (tally{staleRefused: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	l.accepted(old, successor)
-	l.refused(successor, true)
-	if got, want := l.tally(), (tally{refused: 1, accepted: 1, wronged: 1}); got != want {
+	l.recordAccepted(old, successor)
+	l.recordRefused(successor, true)
+	if got, want := l.tally(), (tally{staleRefused: 1, staleAccepted: 1, validRefused: 1}); got != want {
 		t.Errorf("got %+v, want %+v\n%s", got, want, out.String())
 	}
 }
 
-func TestTheWordsForAnOverlap(t *testing.T) {
+func TestLedger_DescribesOverlap(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	l := newLedger(&out)
-	l.end(hold{"orders", "worker 2", 8, 2 * time.Second, 4 * time.Second})
-	l.end(hold{"orders", "worker 1", 7, time.Second, 3 * time.Second})
+	l.endHold(hold{"orders", "worker 2", 8, 2 * time.Second, 4 * time.Second})
+	l.endHold(hold{"orders", "worker 1", 7, time.Second, 3 * time.Second})
 	want := "orders: worker 1 (token 7) worked until 3.000000s, but worker 2 (token 8) from 2.000000s\n"
 	if !strings.HasSuffix(out.String(), want) {
 		t.Errorf("got %s, want %s", out.String(), want)

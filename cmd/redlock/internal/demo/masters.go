@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	nodeTimeout = ttl / 6
-	slowness    = nodeTimeout / 2 // of a round trip to a slowed master
+	nodeTimeout   = ttl / 6
+	slowRoundTrip = nodeTimeout / 2 // of a round trip to a slowed master
 
 	// There is more than a TTL between two faults. So locks that the first master has missed have ended or were extended
 	// before the next master fails.
-	disturbance = ttl + ttl/2
-	respite     = ttl + ttl/5
+	faultDuration = ttl + ttl/2
+	faultGap      = ttl + ttl/5
 )
 
 // faults are what happens to the masters, in turn.
 var faults = []struct {
-	state, how string
-	harm, mend func(m *memnode.Master)
+	state, effect string
+	inject, heal  func(m *memnode.Master)
 }{
 	{"stopped", "it refuses connections, but keeps its data", (*memnode.Master).Stop, (*memnode.Master).Start},
-	{"slowed", fmt.Sprintf("a round trip takes %v", slowness), func(m *memnode.Master) { m.Delay(slowness) }, func(m *memnode.Master) { m.Delay(0) }},
+	{"slowed", fmt.Sprintf("a round trip takes %v", slowRoundTrip), func(m *memnode.Master) { m.Delay(slowRoundTrip) }, func(m *memnode.Master) { m.Delay(0) }},
 	{"frozen", "it answers nothing, and executes everything later", (*memnode.Master).Freeze, (*memnode.Master).Thaw},
 	{"wiped", "it restarts empty, and does not vote for a while", restartEmpty, func(*memnode.Master) {}},
 }
@@ -46,15 +46,15 @@ func newMasters() []*memnode.Master {
 }
 
 // connect returns a client with its own connections, as every process has.
-func connect(masters []*memnode.Master, s sabotage) (*redlock.Client, error) {
+func connect(masters []*memnode.Master, b bug) (*redlock.Client, error) {
 	nodes := make([]node.Node, len(masters))
 	for i, m := range masters {
 		nodes[i] = m.Connect(nodeTimeout)
-		if s.lie != nil {
-			nodes[i] = liar{nodes[i], s.lie}
+		if b.rewrite != nil {
+			nodes[i] = rewritingNode{nodes[i], b.rewrite}
 		}
 	}
-	return redlock.NewOver(nodes, s.clock,
+	return redlock.NewOver(nodes, b.clock,
 		redlock.WithTTL(ttl),
 		redlock.WithNodeTimeout(nodeTimeout),
 		redlock.WithWait(ttl/2), // then the worker tries another lock
@@ -62,19 +62,19 @@ func connect(masters []*memnode.Master, s sabotage) (*redlock.Client, error) {
 	)
 }
 
-// harm makes one master after the other fail, until ctx ends.
-func harm(ctx context.Context, masters []*memnode.Master, l *ledger) {
-	for i := 0; sleep(ctx, respite); i++ {
+// injectFaults makes one master after the other fail, until ctx ends.
+func injectFaults(ctx context.Context, masters []*memnode.Master, l *ledger) {
+	for i := 0; sleep(ctx, faultGap); i++ {
 		fault, victim := faults[i%len(faults)], i%len(masters)
 		before := l.tally().leases
-		fault.harm(masters[victim])
-		l.say("master %d is %s: %s", victim+1, fault.state, fault.how)
-		whole := sleep(ctx, disturbance)
-		fault.mend(masters[victim])
-		if whole {
+		fault.inject(masters[victim])
+		l.logf("master %d is %s: %s", victim+1, fault.state, fault.effect)
+		completed := sleep(ctx, faultDuration)
+		fault.heal(masters[victim])
+		if completed {
 			leases := l.tally().leases - before
-			l.survived(leases > 0)
-			l.say("master %d works again: %d locks were granted meanwhile", victim+1, leases)
+			l.recordFault(leases > 0)
+			l.logf("master %d works again: %d locks were granted meanwhile", victim+1, leases)
 		}
 	}
 }

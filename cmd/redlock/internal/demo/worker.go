@@ -11,23 +11,23 @@ import (
 // worker acquires one lock after the other, and writes to the store.
 type worker struct {
 	name   string
-	sleepy bool // it is paused at the end of every lease
+	pauses bool // it is paused at the end of every lease
 	client *redlock.Client
 	store  *store
 	ledger *ledger
 }
 
-// work runs until ctx ends.
-func (w *worker) work(ctx context.Context) {
+// run runs until ctx ends.
+func (w *worker) run(ctx context.Context) {
 	defer func() { _ = w.client.Close() }() // locks that it cannot release expire
 	for sleep(ctx, rand.N(200*time.Millisecond)) {
-		w.turn(ctx, names[rand.N(len(names))])
+		w.runJob(ctx, lockNames[rand.N(len(lockNames))])
 	}
 }
 
-// turn acquires a lock, works and releases it.
-func (w *worker) turn(ctx context.Context, name string) {
-	job, extends := w.job()
+// runJob acquires a lock, works and releases it.
+func (w *worker) runJob(ctx context.Context, name string) {
+	job, extends := w.nextJob()
 	lease, err := w.client.Mutex(name, redlock.WithAutoExtend(extends)).Acquire(ctx)
 	if err != nil {
 		return // try another lock
@@ -38,7 +38,7 @@ func (w *worker) turn(ctx context.Context, name string) {
 		return // the lease has already ended
 	}
 	h.last = h.first
-	w.ledger.begin(h)
+	w.ledger.beginHold(h)
 	for at := h.first; at < h.first+job && lease.Validity() > 0 && ctx.Err() == nil; at = w.ledger.now() {
 		h.last = at
 		if !w.write(h, lease) {
@@ -46,16 +46,16 @@ func (w *worker) turn(ctx context.Context, name string) {
 		}
 		sleep(lease.Context(), 5*time.Millisecond)
 	}
-	w.ledger.end(h)
-	if w.sleepy {
-		w.oversleep(ctx, h, lease)
+	w.ledger.endHold(h)
+	if w.pauses {
+		w.writeAfterPause(ctx, h, lease)
 	}
 }
 
-// job returns how long the next job takes, and whether its lease extends itself.
-func (w *worker) job() (lasts time.Duration, extends bool) {
+// nextJob returns how long the next nextJob takes, and whether its lease extends itself.
+func (w *worker) nextJob() (duration time.Duration, extends bool) {
 	switch chance := rand.N(20); {
-	case chance > 1, w.sleepy:
+	case chance > 1, w.pauses:
 		return rand.N(100 * time.Millisecond), false
 	case chance == 1:
 		return ttl + ttl/5, true // longer than a lease without extension
@@ -64,10 +64,10 @@ func (w *worker) job() (lasts time.Duration, extends bool) {
 	}
 }
 
-// oversleep is what no lock can prevent. The worker has checked its lease and is about to write, but then it is paused.
+// writeAfterPause is what no lock can prevent. The worker has checked its lease and is about to write, but then it is paused.
 // When it wakes up, others have had the lock, and it writes all the same.
-func (w *worker) oversleep(ctx context.Context, h hold, lease *redlock.Lease) {
-	w.ledger.say("%s is paused while it holds %s", w.name, h.name)
+func (w *worker) writeAfterPause(ctx context.Context, h hold, lease *redlock.Lease) {
+	w.ledger.logf("%s is paused while it holds %s", w.name, h.name)
 	if !sleep(ctx, 2*ttl) {
 		return
 	}
@@ -75,7 +75,7 @@ func (w *worker) oversleep(ctx context.Context, h hold, lease *redlock.Lease) {
 	if w.write(h, lease) {
 		outcome = "accepted"
 	}
-	w.ledger.say("%s wakes up and writes to %s with its old token: %s", w.name, h.name, outcome)
+	w.ledger.logf("%s wakes up and writes to %s with its old token: %s", w.name, h.name, outcome)
 	sleep(ctx, 3*ttl)
 }
 
@@ -83,9 +83,9 @@ func (w *worker) oversleep(ctx context.Context, h hold, lease *redlock.Lease) {
 func (w *worker) write(h hold, lease *redlock.Lease) bool {
 	before, err := w.store.put(h)
 	if err != nil {
-		w.ledger.refused(h, lease.Validity() > 0)
+		w.ledger.recordRefused(h, lease.Validity() > 0)
 		return false
 	}
-	w.ledger.accepted(h, before)
+	w.ledger.recordAccepted(h, before)
 	return true
 }

@@ -15,30 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var (
-	// terminationSignals are the signals that are passed on to the command.
-	terminationSignals = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
-
-	// userSignals are passed on to the command alone, as they would terminate children that do not handle them.
-	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
-
-	// discardedSignals are signals that must not stop or end this process while the command runs. TSTP (Ctrl-Z) would stop the
-	// extensions but not the command. PIPE would end redlock, without a release, if nobody reads its messages. They are
-	// caught and not ignored, as the command would ignore them too.
-	discardedSignals = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
-)
-
-// raiseSignal ends this process by a signal if users end things with it. A shell ends its script only if the command was
-// ended by INT itself. raiseSignal returns if the signal does nothing, as for the first process of a container.
-func raiseSignal(sig syscall.Signal) {
-	if !slices.Contains([]syscall.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP}, sig) || signal.Ignored(sig) || unix.Getpid() == 1 {
-		return
-	}
-	signal.Reset(sig)
-	_ = unix.Kill(unix.Getpid(), sig)
-	<-time.After(time.Second) // the signal comes sooner
-}
-
 // killTimeout is how long the rest of the group may take to end after KILL.
 const killTimeout = time.Second
 

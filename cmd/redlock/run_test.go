@@ -4,138 +4,14 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redquorum/locks/internal/redistest"
 )
-
-// cliProcess is a redlock that was started by a test.
-type cliProcess struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	stdout bytes.Buffer
-	stderr redistest.Log
-	ended  chan error
-}
-
-// start starts redlock with the nodes in its environment. It does not outlive the test.
-func start(t *testing.T, nodes []string, args ...string) *cliProcess {
-	t.Helper()
-	return startWithEnv(t, nil, nodes, args...)
-}
-
-// startWithEnv is start with an environment added.
-func startWithEnv(t *testing.T, env, nodes []string, args ...string) *cliProcess {
-	t.Helper()
-	r := &cliProcess{t: t, cmd: redlockCommand(nodes, args...)}
-	r.cmd.Env = append(r.cmd.Env, env...)
-	r.cmd.Stdin = strings.NewReader("from stdin")
-	r.cmd.Stdout, r.cmd.Stderr = &r.stdout, &r.stderr
-	r.start()
-	return r
-}
-
-// redlockCommand is a redlock that is not started yet. With the race detector in it, it would sleep for a second
-// before it exits.
-func redlockCommand(nodes []string, args ...string) *exec.Cmd {
-	if len(args) > 0 && args[0] == "run" && !slices.Contains(args, "--ttl") { // the machine may be busy with other things
-		args = append([]string{"run", "--node-timeout", "3s"}, args[1:]...)
-	}
-	cmd := exec.Command(program(redlockName), args...)
-	cmd.Env = append(os.Environ(), nodesVariable+"="+strings.Join(nodes, ","), "GORACE=atexit_sleep_ms=20")
-	return cmd
-}
-
-func (r *cliProcess) start() {
-	r.t.Helper()
-	r.cmd.WaitDelay = 5 * time.Second // should somebody who holds a pipe be left
-	if err := r.cmd.Start(); err != nil {
-		r.t.Fatal(err)
-	}
-	r.ended = make(chan error, 1)
-	go func() { r.ended <- r.cmd.Wait() }()
-	r.t.Cleanup(func() { _ = r.cmd.Process.Kill() })
-}
-
-// wait returns the exit code, which is the shell's for a redlock that a signal ended.
-func (r *cliProcess) wait() int {
-	r.t.Helper()
-	select {
-	case err := <-r.ended:
-		var exit *exec.ExitError
-		if err != nil && !errors.As(err, &exit) {
-			r.t.Fatal(err)
-		}
-		if status, ok := r.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-			return exitSignal + int(status.Signal())
-		}
-		return r.cmd.ProcessState.ExitCode()
-	case <-time.After(30 * time.Second):
-		r.t.Fatal("redlock does not end")
-		return 0
-	}
-}
-
-// expect checks the exit code, and that stderr is as many lines as said, with a text in them.
-func (r *cliProcess) expect(code, lines int, text string) {
-	r.t.Helper()
-	r.expectText(code, text)
-	if stderr := r.stderr.String(); strings.Count(stderr, "\n") != lines {
-		r.t.Errorf("stderr %q is not of %d lines", stderr, lines)
-	}
-}
-
-// expectText checks the exit code, and that stderr has a text in it and is of redlock's form.
-func (r *cliProcess) expectText(code int, text string) {
-	r.t.Helper()
-	got := r.wait()
-	stderr := r.stderr.String()
-	if got != code || !strings.Contains(stderr, text) {
-		r.t.Errorf("exit code %d, stderr %q; want %d, with %q", got, stderr, code, text)
-	}
-	for line := range strings.Lines(stderr) {
-		if !strings.HasPrefix(line, "redlock: ") || strings.Count(line, "redlock: ") > 1 {
-			r.t.Errorf("line %q does not begin with the program's name, once", line)
-		}
-	}
-}
-
-// tempPath returns a path, and a shell word for it.
-func tempPath(t *testing.T, name string) (path, quoted string) {
-	t.Helper()
-	path = filepath.Join(t.TempDir(), name)
-	return path, "'" + path + "'"
-}
-
-func exists(path string) func() bool {
-	return func() bool {
-		_, err := os.Stat(path)
-		return err == nil
-	}
-}
-
-// awaitFree waits until no node has a key of the lock.
-func awaitFree(t *testing.T, servers []*redistest.Server, name string) {
-	t.Helper()
-	redistest.Eventually(t, "lock "+name+" is free", func() bool {
-		for _, s := range servers {
-			if len(s.Keys("lock:"+name)) > 0 {
-				return false
-			}
-		}
-		return true
-	})
-}
 
 func TestRun_ExecutesCommand(t *testing.T) {
 	t.Parallel()
@@ -189,13 +65,6 @@ func TestRun_ExecutesCommand(t *testing.T) {
 		start(t, nodes, "run", "", "--", "true").expect(64, 1, "the name is empty")
 		start(t, nodes, "run", strings.Repeat("n", 513), "--", "true").expect(64, 1, "the maximum is 512")
 	})
-}
-
-func writeFile(t *testing.T, path, content string, mode os.FileMode) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), mode); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestRun_SetsEnvironment(t *testing.T) {
@@ -339,21 +208,6 @@ func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	start(t, others, "run", "job", "--", "true").expect(0, 0, "")
 }
 
-// countClients is how many clients a server has.
-func countClients(t *testing.T, s *redistest.Server) int {
-	t.Helper()
-	info, err := s.DB.Info(t.Context(), "clients").Result()
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(info, "connected_clients:")
-	n, err := strconv.Atoi(strings.TrimSpace(strings.SplitN(rest, "\n", 2)[0]))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 func TestRun_ScriptWithoutInterpreterLine(t *testing.T) {
 	t.Parallel()
 	path, _ := tempPath(t, "job")
@@ -369,4 +223,67 @@ func TestRun_NoMinHoldIfNotStarted(t *testing.T) {
 	start(t, nodes, "run", "--min-hold", "1m", "a", "--", path).expect(exitNotFound, 1, "")
 	start(t, nodes, "run", "--min-hold", "1m", "b", "c", "--", path).expect(exitNotFound, 1, "")
 	start(t, nodes, "run", "--wait", "0", "a", "b", "c", "--", "true").expect(0, 0, "")
+}
+
+// Who waits is told for whom, once. With --quiet nobody is.
+func TestRun_ReportsWaiting(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 3))
+	end := holdLock(t, nodes, "--label", "web-3", "job")
+	quiet := start(t, nodes, "run", "--quiet", "job", "--", "true") // first: it has waited for longer
+	told := start(t, nodes, "run", "job", "--", "true")
+	redistest.Eventually(t, "it says that it waits", func() bool { return strings.Contains(told.stderr.String(), "waiting") })
+	end()
+	quiet.expect(0, 0, "")
+	told.expect(0, 1, "held by web-3 for")
+}
+
+// A script under a lock runs another one that wants the same lock.
+func TestRun_DetectsSelfDeadlock(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 3))
+	inner := "REDLOCK_NODES=" + strings.Join(nodes, ",") + " " + program(redlockName) + " run --node-timeout 3s "
+	for _, tt := range []struct {
+		outer []string
+		inner string
+		code  int
+	}{
+		{[]string{"job"}, "job -- true", exitNotAcquired},
+		{[]string{"job"}, "other -- env " + inner + "job -- true", exitNotAcquired}, // further out
+		{[]string{"--permits", "1", "job"}, "--permits 1 job -- true", exitNotAcquired},
+		{[]string{"--shared", "job"}, "--writer job -- true", exitNotAcquired},
+		{[]string{"--permits", "2", "job"}, "--permits 2 job -- true", 0},
+	} {
+		r := start(t, nodes, append(append([]string{"run"}, tt.outer...), "--", "sh", "-c", inner+tt.inner)...)
+		if tt.code == 0 {
+			r.expect(0, 0, "")
+		} else {
+			r.expectText(tt.code, `the command that runs this redlock holds "job"`)
+		}
+	}
+}
+
+func TestRun_SuggestsShell(t *testing.T) {
+	t.Parallel()
+	nodes := []string{"redis://127.0.0.1:1"}
+	start(t, nodes, "run", "job", "--", "cd /srv && ./report.sh").expect(exitNotFound, 1, `use a shell: -- sh -c "cd /srv && ./report.sh"`)
+}
+
+func TestRun_ExportsPermit(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 3))
+	r := start(t, nodes, "run", "--permits", "1", "job", "--", "sh", "-c", "echo permit $REDLOCK_PERMIT")
+	r.expect(0, 0, "")
+	if got := r.stdout.String(); got != "permit 0\n" {
+		t.Error(got)
+	}
+}
+
+func TestRun_LabelFromEnvironment(t *testing.T) {
+	startMasters(t)
+	t.Setenv("REDLOCK_LABEL", "pod-7")
+	ready, isReady := tempPath(t, "ready")
+	start(t, strings.Split(os.Getenv(nodesVariable), ","), "run", "job", "--", "sh", "-c", "touch "+isReady+"; sleep 60")
+	redistest.Eventually(t, "it runs", exists(ready))
+	expectOutput(t, 0, `job mutex held pod-7 `, "status", "job")
 }

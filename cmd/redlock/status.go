@@ -8,7 +8,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -152,52 +151,6 @@ func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
 	return writeTable(out, rows)
 }
 
-// formatState says whether a lock is held. It avoids the word "full", as a semaphore may still have permits.
-func formatState(s redlock.State) string {
-	if s == redlock.StateFull {
-		return "held"
-	}
-	return string(s)
-}
-
-// formatHolder returns the name of a holder.
-func formatHolder(h redlock.Holder) string {
-	name := cmp.Or(h.Label, "without a label")
-	switch {
-	case h.Released:
-		name += ", released"
-	case h.Writes:
-		name += ", writing"
-	}
-	return name
-}
-
-func formatAge(since time.Time) string {
-	if since.IsZero() {
-		return "-"
-	}
-	return formatDuration(max(0, time.Since(since)))
-}
-
-func formatTTL(ttl time.Duration) string {
-	if ttl < 0 {
-		return "never"
-	}
-	return formatDuration(ttl)
-}
-
-// formatDuration rounds a time for people.
-func formatDuration(d time.Duration) string {
-	switch {
-	case d < time.Millisecond:
-		return d.Round(10 * time.Microsecond).String()
-	case d < time.Second:
-		return d.Round(time.Millisecond).String()
-	default:
-		return d.Round(100 * time.Millisecond).String()
-	}
-}
-
 // showNodes shows the state of the masters.
 func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *redlock.Client) error {
 	all, err := client.Health(ctx)
@@ -217,30 +170,4 @@ func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *re
 		rows = append(rows, []string{h.Node, formatVoting(h), cmp.Or(h.Role, "-"), cmp.Or(h.Version, "-"), formatDuration(h.Latency), fmt.Sprintf("%+.1fms", float64(h.Skew)/1e6)})
 	}
 	return errors.Join(writeTable(out, rows), err)
-}
-
-// formatVoting says whether a master formatVoting.
-func formatVoting(h redlock.NodeHealth) string {
-	switch {
-	case h.Err != nil:
-		return "no: " + h.Err.Error()
-	case h.Silent > 0:
-		return "in " + formatDuration(h.Silent)
-	case !h.Votes():
-		return "no: it is a replica"
-	default:
-		return "yes"
-	}
-}
-
-func writeTable(out io.Writer, rows [][]string) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		cells := make([]string, len(row))
-		for i, cell := range row {
-			cells[i] = escape(cell)
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
-	}
-	return w.Flush()
 }

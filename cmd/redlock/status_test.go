@@ -4,61 +4,12 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"log/slog"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/redistest"
 	"github.com/redquorum/locks/redlock"
 )
-
-// startMasters starts masters that REDLOCK_NODES names, and a client of them.
-func startMasters(t *testing.T) ([]*redistest.Server, *redlock.Client) {
-	t.Helper()
-	servers := redistest.Start(t, 3)
-	t.Setenv(nodesVariable, strings.Join(redistest.URLs(servers), ","))
-	client, err := redlock.Open(redistest.URLs(servers), redlock.WithLabel("web-3"), redlock.WithLogger(slog.New(slog.DiscardHandler)),
-		redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(3*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
-	// An acquire returns at a quorum, and would miss a new master whose quarantine is still unresolved.
-	if err := mustAcquire(t, client.Mutex("deploy", redlock.WithTTL(5*time.Second))).Release(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range servers {
-		redistest.Eventually(t, s.Addr+" votes", func() bool {
-			return node.Record(s.DB.Get(t.Context(), node.RecordKey("lock")).Val()).Remembers()
-		})
-	}
-	return servers, client
-}
-
-func mustAcquire(t *testing.T, l redlock.Locker) *redlock.Lease {
-	t.Helper()
-	lease, err := l.Acquire(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lease
-}
-
-// expectOutput runs redlock and checks its exit code and that it writes what matches, spaces aside. The machine may be busy with other things.
-func expectOutput(t *testing.T, code int, want string, args ...string) string {
-	t.Helper()
-	args = slices.Insert(args, 1, "--node-timeout", "3s")
-	got, stdout, stderr := runInProcess(args...)
-	if got != code || !regexp.MustCompile(want).MatchString(regexp.MustCompile(` +`).ReplaceAllString(stdout+stderr, " ")) {
-		t.Errorf("redlock %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, code, want, stdout, stderr)
-	}
-	return stdout
-}
 
 func TestStatus_ShowsLocks(t *testing.T) {
 	servers, client := startMasters(t)
@@ -125,53 +76,12 @@ func TestStatus_ShowsQuarantine(t *testing.T) {
 	expectOutput(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s", "--max-ttl", "5s")
 }
 
-func TestRelease_RevokesLease(t *testing.T) {
-	_, client := startMasters(t)
-	expectOutput(t, exitFailure, `nobody holds "job"`, "release", "--yes", "job")
-	lease := mustAcquire(t, client.Mutex("job"))
-	expectOutput(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`, "release", "--yes", "job")
-	if err := lease.Verify(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {
-		t.Error(err)
-	}
-
-	first, second := mustAcquire(t, client.Semaphore("job", 2)), mustAcquire(t, client.Semaphore("job", 2))
-	expectOutput(t, exitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`, "release", "--yes", "job")
-	expectOutput(t, exitUsage, `with --holder`, "release", "--yes", "--holder", "1", "job")
-	status, err := client.Semaphore("job", 2).Inspect(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", status.Holders[0].ID, "job")
-	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); (a == nil) == (b == nil) {
-		t.Errorf("one of two permits should be lost: %v, %v", a, b)
-	}
-
-	first, second = mustAcquire(t, client.Semaphore("other", 2)), mustAcquire(t, client.Semaphore("other", 2))
-	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as REDLOCK_HOLDER tells it
-	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); a != nil || !errors.Is(b, redlock.ErrLeaseLost) {
-		t.Errorf("the second permit should be lost: %v, %v", a, b)
-	}
-}
-
-func TestRelease_AsksForConfirmation(t *testing.T) {
-	_, client := startMasters(t)
-	lease := mustAcquire(t, client.Mutex("job"))
-	for _, tt := range []struct {
-		answer string
-		code   int
-		held   bool
-	}{{"", exitFailure, true}, {"n\n", exitFailure, true}, {"y\n", 0, false}} {
-		var out, err strings.Builder
-		root := newRootCommand()
-		root.SetArgs([]string{"release", "--node-timeout", "3s", "job"})
-		root.SetIn(strings.NewReader(tt.answer))
-		root.SetOut(&out)
-		root.SetErr(&err)
-		if code := exitCode(root.Execute()); code != tt.code || !strings.Contains(out.String(), "Release it? [y/N]") {
-			t.Errorf("answer %q: exit code %d, %s", tt.answer, code, out.String())
-		}
-		if held := lease.Verify(t.Context()) == nil; held != tt.held {
-			t.Errorf("answer %q: it is held: %t", tt.answer, held)
-		}
-	}
+// The name of a group stands in errors with commas in it. Whoever copies that finds the lock.
+func TestStatus_AcceptsGroupName(t *testing.T) {
+	servers, client := startMasters(t)
+	mustAcquire(t, client.Group([]string{"orders", "invoices"}))
+	expectOutput(t, 0, `invoices,orders group held web-3 3/3 `, "status", "invoices,orders")
+	servers[0].Kill()
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "invoices,orders")
+	expectOutput(t, 0, `invoices mutex free`, "status", "invoices")
 }

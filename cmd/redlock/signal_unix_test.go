@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redquorum/locks/internal/redistest"
 )
@@ -60,37 +59,6 @@ func TestSignals_StayIgnored(t *testing.T) {
 
 	r = start(t, nodes, "run", "outer", "--", "sh", "-c", `trap '' HUP; exec "$0" run --node "$1" job -- sh -c '`+inner+`'`, program(redlockName), nodes[0])
 	r.expect(4, 0, "")
-}
-
-// What the command leaves running in its group is gone when the lock is free, and redlock says so.
-func TestRun_KillsLeftoverProcesses(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	path, stamps := tempPath(t, "stamps")
-	script := program(stampName) + " " + stamps + " >/dev/null 2>&1 & until [ -s " + stamps + " ]; do sleep 0.01; done; exit 6"
-	r := start(t, redistest.URLs(servers), "run", "--kill-after", "50ms", "job", "--", "sh", "-c", script)
-	r.expect(6, 1, "killed the processes that the command had left running")
-	expectNoWrites(t, path)
-	awaitFree(t, servers, "job")
-}
-
-// expectNoWrites checks that nobody writes to a file of stamps.
-func expectNoWrites(t *testing.T, path string) {
-	t.Helper()
-	before := fileSize(t, path)
-	time.Sleep(200 * time.Millisecond)
-	if after := fileSize(t, path); after != before {
-		t.Errorf("the stamps go on: %d bytes, then %d", before, after)
-	}
-}
-
-func fileSize(t *testing.T, path string) int64 {
-	t.Helper()
-	info, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return info.Size()
 }
 
 // A command that nobody reads from any more is not redlock's end: the lock is released, the code passed on.

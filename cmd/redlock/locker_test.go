@@ -5,35 +5,12 @@ package main
 import (
 	"math"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redquorum/locks/internal/redistest"
 )
-
-// holdLock starts a redlock whose command runs until end is called; args are the flags and names. It returns once the
-// command runs.
-func holdLock(t *testing.T, nodes []string, args ...string) (end func()) {
-	t.Helper()
-	held, touch := tempPath(t, "held")
-	on, goOn := tempPath(t, "on")
-	args = append([]string{"run", "--wait", "0"}, args...)
-	r := start(t, nodes, append(args, "--", "sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done")...)
-	redistest.Eventually(t, "the command runs: "+strings.Join(args, " "), exists(held))
-	return func() {
-		t.Helper()
-		writeFile(t, on, "", 0o600)
-		r.expect(0, 0, "")
-	}
-}
-
-// tryLock runs a command that ends at once, without waiting for the lock; args are the flags and names.
-func tryLock(t *testing.T, nodes []string, args ...string) *cliProcess {
-	t.Helper()
-	return start(t, nodes, append(append([]string{"run", "--wait", "0"}, args...), "--", "true")...)
-}
 
 func TestRun_Semaphore(t *testing.T) {
 	t.Parallel()

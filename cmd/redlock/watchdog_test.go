@@ -162,3 +162,47 @@ func TestWatchdog_EnforcesMaxHold(t *testing.T) {
 	}
 	awaitFree(t, servers, "job")
 }
+
+// afterExit is shell code that blocks a subshell until redlock has reaped the command.
+const afterExit = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done; "
+
+func TestRun_WaitsForLeftoverProcesses(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	script := "(" + afterExit + `"$0" run --node "$1" --node-timeout 3s -q --wait 0 job -- true; echo $?) & exit 6`
+	r := start(t, nodes, "run", "--kill-after", "1h", "job", "--", "sh", "-c", script, program(redlockName), nodes[0])
+	r.expect(6, 0, "")
+	if got := r.stdout.String(); got != "75\n" {
+		t.Errorf("the leftover process printed %q, want 75: the lock is still held", got)
+	}
+}
+
+func TestRun_LeftoverProcessesEndWithLease(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	r := start(t, nodes, "run", "--kill-after", "1h", "--max-hold", "2s", "job", "--", "sh", "-c", "sleep 60 &")
+	r.expectText(exitLeaseLost, "")
+}
+
+func TestRun_ForwardsSignalsToLeftoverProcesses(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	ready, quoted := tempPath(t, "ready")
+	script := "(" + afterExit + ": >" + quoted + "; exec sleep 60) &"
+	r := start(t, nodes, "run", "--kill-after", "1h", "job", "--", "sh", "-c", script)
+	redistest.Eventually(t, "the command has exited", exists(ready))
+	_ = r.cmd.Process.Signal(syscall.SIGTERM)
+	r.expect(0, 0, "")
+}
+
+// What the command leaves running in its group is gone when the lock is free, and redlock says so.
+func TestRun_KillsLeftoverProcesses(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	path, stamps := tempPath(t, "stamps")
+	script := program(stampName) + " " + stamps + " >/dev/null 2>&1 & until [ -s " + stamps + " ]; do sleep 0.01; done; exit 6"
+	r := start(t, redistest.URLs(servers), "run", "--kill-after", "50ms", "job", "--", "sh", "-c", script)
+	r.expect(6, 1, "killed the processes that the command had left running")
+	expectNoWrites(t, path)
+	awaitFree(t, servers, "job")
+}

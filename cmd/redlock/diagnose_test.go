@@ -1,0 +1,36 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/redlock"
+)
+
+// What no server here can be: an old one, and one that restarted a moment ago.
+func TestDiagnoseNodes_Warnings(t *testing.T) {
+	healthy := redlock.NodeHealth{Node: "n", ID: "1", Role: "master", Version: "7.0.15", Eviction: "noeviction", AppendOnly: true}
+	old, quarantined, anonymous := healthy, healthy, healthy
+	anonymous.ID = ""
+	old.Version, quarantined.Silent = "5.0.14", time.Second
+	for _, tt := range []struct {
+		of   redlock.NodeHealth
+		want string
+	}{{healthy, ""}, {old, "n runs a version below 6"}, {quarantined, "n does not vote yet"}, {anonymous, "n reports no run_id"}} {
+		found := diagnoseNodes([]redlock.NodeHealth{tt.of})
+		if tt.want == "" && len(found) > 0 || tt.want != "" && (len(found) != 1 || found[0].problem != tt.want || found[0].isFailure) {
+			t.Errorf("%+v, want %q", found, tt.want)
+		}
+	}
+}
+
+func TestMinimalACL_MatchesDocs(t *testing.T) {
+	page, err := os.ReadFile("../../docs/operations.md")
+	if err != nil || !strings.Contains(string(page), minimalACL+"\n") {
+		t.Errorf("docs/operations.md has other rights than the doctor prints: %v", err)
+	}
+}

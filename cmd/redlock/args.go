@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// parseArgs reads the arguments and the environment, and refuses what is not acceptable.
+// parseArgs completes o from the arguments and the environment, and validates it.
 func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	switch {

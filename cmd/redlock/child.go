@@ -11,23 +11,22 @@ import (
 	"syscall"
 )
 
-// child is the command: the process that redlock has started, and its descendants. child_unix.go and child_windows.go
-// implement process for each system.
+// child is the running command and its descendants.
 type child struct {
-	process                 // as the system knows it
-	exited  chan exitStatus // receives one
+	process                 // platform-specific
+	exited  chan exitStatus // receives exactly one value
 }
 
-// exitStatus is how the command ended.
+// exitStatus describes how the command exited.
 type exitStatus struct {
-	code   int            // its exit code, or exitSignal plus the number of the signal
-	signal syscall.Signal // the signal that has ended it; 0: none
+	code   int            // exit code, or exitSignal plus the signal number
+	signal syscall.Signal // terminating signal; 0: none
 }
 
 // startChild starts the command with the standard streams of this process.
 func startChild(path string, argv, env []string) (*child, error) {
 	for _, sig := range discardedSignals {
-		signal.Notify(make(chan os.Signal, 1), sig) // nobody listens
+		signal.Notify(make(chan os.Signal, 1), sig) // never read
 	}
 	c := &child{exited: make(chan exitStatus, 1)}
 	start := func(path string, argv []string) error {
@@ -35,7 +34,7 @@ func startChild(path string, argv, env []string) (*child, error) {
 	}
 	started := make(chan error, 1)
 	go func() {
-		// On Linux the child is killed when the thread that has started it ends. So this thread stays until the child is gone.
+		// Linux sends Pdeathsig when the parent thread exits, so this thread must outlive the child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := start(path, argv)
@@ -53,8 +52,8 @@ func startChild(path string, argv, env []string) (*child, error) {
 	return c, nil
 }
 
-// notifyUnlessIgnored relays signals to c. If this process was told to ignore one, as nohup(1) does with HUP, it stays ignored here
-// and in the command.
+// notifyUnlessIgnored relays signals to c. A signal that was ignored at startup, such as SIGHUP under nohup(1), stays
+// ignored here and in the command.
 func notifyUnlessIgnored(c chan<- os.Signal, signals []os.Signal) {
 	for _, sig := range signals {
 		if !signal.Ignored(sig) {

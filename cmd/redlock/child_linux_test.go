@@ -15,14 +15,13 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// The command dies with redlock.
 func TestChild_DiesWithParent(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	path, _ := tempPath(t, "stamps")
 	r := start(t, redistest.URLs(servers), "run", "--ttl", "3s", "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
-	time.Sleep(500 * time.Millisecond) // threads of redlock come and go: that must do no harm
+	time.Sleep(500 * time.Millisecond) // exiting threads must not trigger Pdeathsig
 	before := fileSize(t, path)
 	redistest.Eventually(t, "the command goes on", func() bool { return fileSize(t, path) > before })
 	_ = r.cmd.Process.Kill()
@@ -31,7 +30,7 @@ func TestChild_DiesWithParent(t *testing.T) {
 	start(t, redistest.URLs(servers), "run", "--wait", "30s", "job", "--", "true").expectText(0, "")
 }
 
-// The first process of a container is given all orphans there. They are zombies until it has waited for them.
+// PID 1 of a container adopts all orphans, which remain zombies until it reaps them.
 func TestChild_OrphansReapedAsPID1(t *testing.T) {
 	t.Parallel()
 	if err := exec.Command("unshare", "--user", "--pid", "--fork", "true").Run(); err != nil {
@@ -49,14 +48,15 @@ func TestChild_OrphansReapedAsPID1(t *testing.T) {
 	}
 }
 
-// systemd stops a service by a signal to each of its processes, or only to redlock (KillMode=mixed). The command gets one in both cases.
+// systemd signals either every process of a service or, with KillMode=mixed, only redlock.
 func TestSignals_DeliveredOnceUnderSystemd(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	for _, all := range []bool{true, false} {
 		ready, isReady := tempPath(t, "ready")
 		asked, isAsked := tempPath(t, "asked")
-		script := "exec 2>/dev/null; trap 'echo TERM; touch " + isAsked + "' TERM; trap 'exit 3' HUP; touch " + isReady + "; while :; do sleep 0.02 & wait; done" // traps run at once while it waits
+		script := "exec 2>/dev/null; trap 'echo TERM; touch " + isAsked + "' TERM; trap 'exit 3' HUP; touch " + isReady +
+			"; while :; do sleep 0.02 & wait; done" // wait lets traps run immediately
 		r := startWithEnv(t, []string{"INVOCATION_ID=1"}, nodes, "run", "job", "--", "sh", "-c", script)
 		redistest.Eventually(t, "the command runs", exists(ready))
 		probe := awaitSignalProbe(r, 0)
@@ -78,7 +78,7 @@ func TestSignals_DeliveredOnceUnderSystemd(t *testing.T) {
 	}
 }
 
-// awaitSignalProbe waits for a witness other than the last one.
+// awaitSignalProbe returns the PID of the signal probe once it differs from last.
 func awaitSignalProbe(r *cliProcess, last int) (probe int) {
 	r.t.Helper()
 	redistest.Eventually(r.t, "there is a witness", func() bool {
@@ -154,7 +154,6 @@ func (p *pty) read() {
 	}
 }
 
-// awaitOutput waits until a text was shown.
 func (p *pty) awaitOutput(text string) {
 	p.t.Helper()
 	redistest.Eventually(p.t, "the terminal shows "+text, func() bool { return strings.Contains(p.output.String(), text) })
@@ -174,8 +173,7 @@ func (p *pty) expectExit(code int) {
 	}
 }
 
-// A command in a group of its own is in the background; it gets the terminal when it reads from it. Ctrl-Z stops
-// neither it nor the extensions.
+// The command starts in the background. Ctrl-Z suspends neither the command nor renewal.
 func TestChild_GetsTerminalOnRead(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
@@ -190,7 +188,8 @@ func TestChild_GetsTerminalOnRead(t *testing.T) {
 	p.expectExit(7)
 
 	for _, first := range []string{"", "read a; "} { // in the background, and in the foreground
-		p = startPTY(t, nodes, "run", "interrupt", "--", "sh", "-c", "trap 'exit 8' INT; echo ready; "+first+"echo set; while :; do sleep 0.02; done")
+		p = startPTY(t, nodes, "run", "interrupt", "--", "sh", "-c",
+			"trap 'exit 8' INT; echo ready; "+first+"echo set; while :; do sleep 0.02; done")
 		p.awaitOutput("ready")
 		p.enter("\n")
 		p.awaitOutput("set")

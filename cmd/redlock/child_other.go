@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// sysProcAttr puts the command into a process group of its own. These systems cannot have it killed if redlock dies.
+// sysProcAttr gives the command its own process group. On these systems the command survives if redlock dies.
 func sysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // descendants finds nothing on these systems, where only the command's own process group is tracked.

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// killTimeout is how long the rest of the group may take to end after KILL.
+// killTimeout bounds the wait for leftover processes to exit after SIGKILL.
 const killTimeout = time.Second
 
-// process is the command's process group. Its id is that of the process that was started.
+// process is the command's process group, led by pid.
 type process struct {
 	pid           int
-	wantsTerminal atomic.Bool // it wants the terminal
-	hasTerminal   bool        // it has got the terminal
+	wantsTerminal atomic.Bool // stopped by job control
+	hasTerminal   bool        // moved to the foreground
 
 	descendants descendants
 }
@@ -34,18 +34,17 @@ func (p *process) start(cmd *exec.Cmd) error {
 		return err
 	}
 	p.pid = cmd.Process.Pid
-	return cmd.Process.Release() // reap waits itself, as Wait does not report stops
+	return cmd.Process.Release() // reap uses wait4, because Wait does not report stops
 }
 
-// reap waits until the command has ended. It waits for all children. On Linux these include adopted orphans, which
-// would otherwise stay as zombies.
+// reap blocks until the command exits. It reaps every child meanwhile, so that adopted orphans do not remain zombies.
 func (p *process) reap() exitStatus {
 	for {
 		var status unix.WaitStatus
 		id, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
-		case err != nil: // only if another part of this process has waited for it, and none does
+		case err != nil: // only if the command was reaped elsewhere
 			return exitStatus{code: exitFailure}
 		case id != p.pid: // an orphan
 		case status.Stopped():
@@ -125,17 +124,15 @@ func (p *process) cleanUp() (hadLeftovers bool) {
 		break
 	}
 	if p.hasTerminal {
-		// This process is in the background now. If it changes the terminal or writes to it, it may get TTOU, which would
-		// stop it.
+		// This process is now in the background, where using the terminal could stop it with SIGTTOU.
 		signal.Ignore(unix.SIGTTOU)
 		transferTerminal(unix.Getpgrp(), p.pid)
 	}
 	return hadLeftovers
 }
 
-// foregroundIfStopped gives the command the terminal when it asks for it. A group in the background asks by reading from the
-// terminal or changing its modes: the system stops it then. The command does not get the terminal earlier, as redlock
-// may share it with other commands of a pipeline. This also continues a command after Ctrl-Z.
+// foregroundIfStopped gives the command the terminal and resumes it if it was stopped by terminal access or Ctrl-Z. The
+// transfer is on demand because redlock may share the terminal with other commands in a pipeline.
 func (p *process) foregroundIfStopped() {
 	if p.wantsTerminal.Load() && transferTerminal(p.pid, unix.Getpgrp()) {
 		p.wantsTerminal.Store(false)
@@ -144,8 +141,8 @@ func (p *process) foregroundIfStopped() {
 	}
 }
 
-// transferTerminal moves the process group to the foreground of the terminal, if from is there now. It reports whether to
-// is there afterwards.
+// transferTerminal changes the foreground process group, provided that it is currently from. It reports whether the
+// target group is in the foreground afterward.
 func transferTerminal(to, from int) bool {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {

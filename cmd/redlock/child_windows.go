@@ -10,23 +10,23 @@ import (
 )
 
 var (
-	// terminationSignals are the signals that are passed on to the command.
+	// terminationSignals are forwarded to the command.
 	terminationSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
 	userSignals        []os.Signal
 	discardedSignals   []os.Signal
 )
 
-// raiseSignal does nothing, as no signal ends a process on Windows.
+// raiseSignal does nothing: Windows processes do not exit by signal.
 func raiseSignal(syscall.Signal) {}
 
-// filterBroadcasts returns all signals, as nobody else sends them to the command.
+// filterBroadcasts returns signals unchanged, because the command never receives them directly.
 func filterBroadcasts(signals <-chan os.Signal) <-chan os.Signal { return signals }
 
-// killed is the exit code of a killed command, as if a signal had done it.
+// exitKilled is the exit code of a killed command, chosen to match Unix.
 const exitKilled = exitSignal + uint32(syscall.SIGKILL)
 
-// process is the command, and a job object with it and all processes that it starts. Windows has no process groups that
-// can be killed. It ends a job when the last handle is closed, so the command dies with redlock.
+// process is the command and a job object that contains all its descendants, because Windows cannot kill a process
+// group. The job terminates when its last handle is closed, so the command dies with redlock.
 type process struct {
 	*os.Process
 	job windows.Handle
@@ -52,7 +52,7 @@ func (p *process) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// newJob returns the only handle of a new job. The job ends when it is closed.
+// newJob returns the only handle of a new job. Closing it terminates the job.
 func newJob() (windows.Handle, error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
@@ -78,7 +78,7 @@ func assignToJob(job windows.Handle, pid int) error {
 	return os.NewSyscallError("AssignProcessToJobObject", windows.AssignProcessToJobObject(job, h))
 }
 
-// reap waits until the command has ended.
+// reap blocks until the command exits.
 func (p *process) reap() exitStatus {
 	state, err := p.Wait()
 	if err != nil {
@@ -108,7 +108,7 @@ func (p *process) hasLeftovers() bool {
 	return err == nil && info.activeProcesses > 0
 }
 
-// cleanUp kills what the command has left running.
+// cleanUp kills leftover processes and reports whether there were any.
 func (p *process) cleanUp() (hadLeftovers bool) {
 	hadLeftovers = p.hasLeftovers()
 	p.kill()

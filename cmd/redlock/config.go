@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,10 +15,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// nodesVariable has the masters' URLs if there is no --node.
+// nodesVariable lists the masters' URLs if --node is absent.
 const nodesVariable = env.Nodes
 
-// clientConfig has the masters that a command uses, and the settings that all their users must share.
+// clientConfig holds the masters and client settings that the subcommands have in common.
 type clientConfig struct {
 	env.Settings
 	masters []env.Master
@@ -35,9 +34,7 @@ func (c *clientConfig) registerFlags(cmd *cobra.Command) {
 	flags.StringVar(&c.Cert, "tls-cert", "", "`FILE` with the client's certificate")
 	flags.StringVar(&c.Key, "tls-key", "", "`FILE` with the key of --tls-cert")
 	flags.Var(&c.RestartGuard, "restart-guard", "keep a restarted master from voting until its locks have ended (default: on with 3 masters or more)")
-	for _, name := range []string{"node", "restart-guard", "node-timeout", "key-prefix"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
-	}
+	disableFileCompletion(cmd, "node", "restart-guard", "node-timeout", "key-prefix")
 	c.MaxTTL = time.Minute // unless the flag or the variable is set
 	c.Name = func(variable string) string {
 		name := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, "REDLOCK_")), "_", "-")
@@ -51,7 +48,7 @@ func (c *clientConfig) registerFlags(cmd *cobra.Command) {
 	}
 }
 
-// load reads the settings without a flag from the environment, and refuses what is not acceptable.
+// load fills in the settings that no flag has set from the environment, and validates the result.
 func (c *clientConfig) load() error {
 	err := c.Read()
 	if err == nil {
@@ -72,13 +69,13 @@ func (c *clientConfig) load() error {
 	return nil
 }
 
-// wantsRestartGuard reports whether these settings ask for the restart guard.
+// wantsRestartGuard reports whether the restart guard is requested, explicitly or by default.
 func (c *clientConfig) wantsRestartGuard() bool {
 	return c.RestartGuard == env.On || c.RestartGuard == env.Auto && len(c.URLs) >= 3
 }
 
-// openInspector opens a client that changes nothing on the masters. It has no restart guard, as the masters must not hear of a
-// --max-ttl that differs from that of the services. It still sees which masters would vote for redlock run.
+// openInspector opens a client without the restart guard, so that the masters never record a --max-ttl that differs
+// from the services'. The client still reports the quarantines that redlock run would observe.
 func (c *clientConfig) openInspector() (*redlock.Client, error) {
 	return c.openClient(redlock.WithRestartGuard(false))
 }
@@ -88,7 +85,7 @@ func (c *clientConfig) openClient(opts ...redlock.ClientOption) (*redlock.Client
 	if !c.wantsRestartGuard() {
 		s.MaxTTL = 0 // otherwise Health would report quarantines that do not apply
 	}
-	client, err := redlock.OpenWith(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...) // the command prints its errors itself
+	client, err := redlock.OpenWith(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 	if err != nil {
 		return nil, lockError(err, exitNotAcquired)
 	}
@@ -103,7 +100,7 @@ func evenCountWarning(n int) error {
 	return fmt.Errorf("warning: of %d masters %d may fail, the same as of %d: use 3 or 5", n, (n-1)/2, n-1)
 }
 
-// withAuthAdvice adds what to do if masters refuse the user, the password or a command.
+// withAuthAdvice appends advice to err if any master rejected the credentials or denied a permission.
 func withAuthAdvice(err error) error {
 	var e *redlock.Error
 	if !errors.As(err, &e) {
@@ -127,7 +124,7 @@ func withAuthAdvice(err error) error {
 	return fmt.Errorf("%w; %s", err, advice)
 }
 
-// isAuthError reports whether a master wants another user or password.
+// isAuthError reports whether err indicates missing or wrong credentials.
 func isAuthError(err error) bool {
-	return slices.ContainsFunc([]string{"NOAUTH", "WRONGPASS"}, func(code string) bool { return redis.HasErrorPrefix(err, code) })
+	return redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS")
 }

@@ -7,7 +7,6 @@ import (
 
 const percentHint = "percent-encode special characters in the user and password"
 
-// A malformed URL is refused without being shown, whatever is wrong with it.
 func TestConfig_HidesPasswords(t *testing.T) {
 	for url, cause := range map[string]string{
 		"redis://user:secret@host:port":         "port is not a number",
@@ -23,19 +22,21 @@ func TestConfig_HidesPasswords(t *testing.T) {
 		"redis://host,redis://user:secret@host": "its own URL",
 	} {
 		code, stdout, stderr := runInProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
-		if code != exitUsage || strings.Contains(stdout+stderr, "secret") || !strings.Contains(stderr, "master 2 of 2 has a malformed URL") ||
+		if code != exitUsage || strings.Contains(stdout+stderr, "secret") ||
+			!strings.Contains(stderr, "master 2 of 2 has a malformed URL") ||
 			!strings.Contains(stderr, cause) || strings.Contains(stderr, "commas") {
 			t.Errorf("%s: exit code %d, stdout %q, stderr %q", url, code, stdout, stderr)
 		}
 	}
 }
 
-// A comma within a password looks like the end of a URL, wherever it stands.
+// A comma anywhere in a password splits the URL.
 func TestConfig_RejectsCommaInPassword(t *testing.T) {
 	for _, password := range []string{"sec,ret", "12,34", "12,", ",sec", "sec,@ret", "sec@,ret"} {
 		t.Setenv(nodesVariable, "redis://a,redis://user:"+password+"@host")
 		code, _, stderr := runInProcess("run", "job", "--", "go")
-		if code != exitUsage || !strings.Contains(stderr, percentHint+"; REDLOCK_NODES is split at commas, so write a comma in a password as %2C\n") {
+		if code != exitUsage ||
+			!strings.Contains(stderr, percentHint+"; REDLOCK_NODES is split at commas, so write a comma in a password as %2C\n") {
 			t.Errorf("%s: exit code %d, stderr %q", password, code, stderr)
 		}
 		for part := range strings.SplitSeq(password, ",") {

@@ -11,7 +11,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// What a service holds, the command sees, whatever the environment says to both.
+// Given the same environment, the command and a service use the same locks.
 func TestConfig_MatchesOpenEnv(t *testing.T) {
 	servers, _ := startMasters(t)
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs\n")
@@ -66,7 +66,6 @@ func TestConfig_FlagOverridesVariable(t *testing.T) {
 	}
 }
 
-// A master as companies run them: with certificates on both sides, and a user who may do no more than lock.
 func TestConfig_MutualTLSAndACL(t *testing.T) {
 	server, addr, cert, key := redistest.StartTLS(t, "--appendonly", "yes")
 	server.ACL(t, strings.Replace(strings.TrimPrefix(aclForPrefix("jobs"), "ACL SETUSER "), "PASSWORD", "p/a#s?s%", 1))

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// skewThreshold is the difference at which one of two clocks must be wrong.
+	// skewThreshold is the clock skew that indicates an unsynchronized clock.
 	skewThreshold = time.Second
-	// latencyThreshold is a round trip for which the default node timeout is rather short.
+	// latencyThreshold is the round-trip time that leaves little room under the default node timeout.
 	latencyThreshold = 100 * time.Millisecond
-	// minMajorVersion is the oldest version that this library is minMajorVersion with.
+	// minMajorVersion is the oldest Redis version that the library is tested with.
 	minMajorVersion = 6
 )
 
-// minimalACL are the rights in docs/operations.md. A test checks that clients need no others.
+// minimalACL grants the permissions listed in docs/operations.md. A test checks that they suffice.
 const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +eval +evalsha +info +ping +select " +
 	"+publish +subscribe +unsubscribe +time +get +mget +set +del +exists +pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
 	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
 
-// aclForPrefix returns the minimal aclForPrefix for keys with that prefix.
+// aclForPrefix returns minimalACL adapted to a key prefix.
 func aclForPrefix(prefix string) string {
 	if prefix != "" {
 		prefix += ":"
@@ -35,7 +35,7 @@ func aclForPrefix(prefix string) string {
 	return strings.NewReplacer("~lock:", "~"+prefix, "&lock:", "&"+prefix).Replace(minimalACL)
 }
 
-// finding is one problem.
+// finding is a problem that affects the exit code of doctor.
 type finding struct {
 	isFailure   bool // otherwise it is a warning
 	problem     string
@@ -43,7 +43,7 @@ type finding struct {
 	advice      string
 }
 
-// nodeChecks are all possible problems of a master. Only its first failure is reported, as the others follow from it.
+// nodeChecks are applied to each master in order, up to its first failure, which usually causes the later ones.
 var nodeChecks = []struct {
 	finding
 	of func(h redlock.NodeHealth) bool
@@ -94,7 +94,7 @@ var nodeChecks = []struct {
 	}},
 }
 
-// errorContains reports whether the error contains one of the words.
+// errorContains reports whether the message of err contains any of words.
 func errorContains(err error, words ...string) bool {
 	for _, word := range words {
 		if err != nil && strings.Contains(err.Error(), word) {
@@ -104,7 +104,7 @@ func errorContains(err error, words ...string) bool {
 	return false
 }
 
-// diagnoseNodes returns all problems of the masters.
+// diagnoseNodes returns one finding per problem, naming all affected masters.
 func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 	failed := make([]bool, len(nodes))
 	for _, c := range nodeChecks {
@@ -132,7 +132,7 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 	return all
 }
 
-// diagnoseSettings returns the problems of the settings.
+// diagnoseSettings returns the warnings about the client configuration.
 func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
 	for _, w := range append(c.Warnings(c.masters), env.PrefixWarnings(c.Prefix)...) {
 		all = append(all, finding{false, w.Problem, w.Consequence, w.Advice})
@@ -147,7 +147,7 @@ func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []findi
 	return all
 }
 
-// fenceNote is no finding, so it leaves the exit code alone.
+// fenceNote warns of the memory that fence counters use.
 const fenceNote = `note: each lock name leaves a fence counter for 7 days
   On a Redis that also holds other data, many distinct names can fill the memory or evict a cache.
   If names are rarely reused, set redlock.WithFenceIdleTTL(time.Hour) in your services.`

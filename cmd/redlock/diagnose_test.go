@@ -11,7 +11,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// What no server here can be: an old one, and one that restarted a moment ago.
+// These conditions are hard to produce with real servers.
 func TestDiagnoseNodes_Warnings(t *testing.T) {
 	healthy := redlock.NodeHealth{Node: "n", ID: "1", Role: "master", Version: "7.0.15", Eviction: "noeviction", AppendOnly: true}
 	old, quarantined, anonymous := healthy, healthy, healthy

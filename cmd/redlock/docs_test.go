@@ -16,7 +16,7 @@ import (
 
 var scriptPattern = regexp.MustCompile(`\./(\S+\.sh)`)
 
-// Every call of redlock in docs/cli.md works as it stands there.
+// Every redlock command in docs/cli.md runs as written.
 func TestDocs_CommandsRun(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/cli.md")
@@ -45,7 +45,7 @@ func TestDocs_CommandsRun(t *testing.T) {
 			mustAcquire(t, client.Mutex("nightly-report"))
 		}
 		call, _, _ = strings.Cut(call, "#")
-		cmd := redlockCommand(nodes, slices.Insert(strings.Fields(call), 1, "--node-timeout", "3s")...) // the machine may be busy with other things
+		cmd := redlockCommand(nodes, slices.Insert(strings.Fields(call), 1, "--node-timeout", "3s")...)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s%v\n%s", line, err, out)

@@ -36,13 +36,13 @@ const (
 	exitFailures = 2
 )
 
-// votePollInterval is the time between two questions of doctor --wait.
+// votePollInterval is the time between health checks of doctor --wait.
 const votePollInterval = 500 * time.Millisecond
 
 // doctorOptions are the flags of redlock doctor.
 type doctorOptions struct {
 	clientConfig
-	wait time.Duration // for all masters to vote; 0: look for problems
+	wait time.Duration // for all masters to vote; 0: run the checks
 }
 
 func newDoctorCommand() *cobra.Command {
@@ -67,14 +67,12 @@ func newDoctorCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.DurationVar(&o.wait, "wait", 0, "only wait until all masters vote, for this long at most")
 	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL, "as in redlock run")
-	for _, name := range []string{"wait", "max-ttl"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
-	}
+	disableFileCompletion(cmd, "wait", "max-ttl")
 	return cmd
 }
 
-// awaitVoting waits until all masters vote. It uses a client with the restart guard: some masters begin their silence only
-// when such a client asks.
+// awaitVoting blocks until all masters vote. It keeps the restart guard on, because a quarantine may not start until a
+// guarded client contacts the master.
 func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
 	client, err := o.openClient()
 	if err != nil {
@@ -100,7 +98,7 @@ func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
 	return &exitError{code: exitFailures, err: fmt.Errorf("not all masters vote after %v: %w", o.wait, problem)}
 }
 
-// checkMasters writes all problems of the masters. Its error has the exit code of the worst.
+// checkMasters prints all findings and notes. The error carries the exit code of the most severe finding.
 func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	client, err := c.openInspector()
 	if err != nil {
@@ -135,9 +133,9 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// probePermissions does once what clients do, and notes which master refuses it.
+// probePermissions exercises each kind of lock and pub/sub, and records the masters' errors in nodes.
 func (c *clientConfig) probePermissions(ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth) {
-	recordError := func(i int, err error) { // only errors that a server has sent: if others were faster, this is no problem
+	recordError := func(i int, err error) { // only server errors count: a master may just be slower than the quorum
 		if _, fromServer := errors.AsType[redis.Error](err); fromServer && nodes[i].Err == nil {
 			nodes[i].Err = err
 		}
@@ -161,7 +159,7 @@ func (c *clientConfig) probePermissions(ctx context.Context, client *redlock.Cli
 	}
 }
 
-// probePubSub subscribes and publishes, as clients do while they wait for a lock.
+// probePubSub subscribes and publishes, as clients do under contention.
 func (c *clientConfig) probePubSub(ctx context.Context, m env.Master) error {
 	channel := "redlock:calls:doctor"
 	if c.Prefix != "" {

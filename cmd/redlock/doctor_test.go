@@ -10,7 +10,7 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// runDoctor returns what the doctor says of the nodes, and its exit code.
+// runDoctor runs redlock doctor against urls.
 func runDoctor(t *testing.T, urls ...string) (code int, output string) {
 	t.Helper()
 	args := []string{"doctor", "--node-timeout", "3s"}
@@ -27,7 +27,7 @@ func runDoctor(t *testing.T, urls ...string) (code int, output string) {
 func TestDoctor_ReportsFindings(t *testing.T) {
 	healthy := redistest.URLs(redistest.Start(t, 3, "--appendonly", "yes"))
 	if code, out, err := runInProcess("doctor", "--node", healthy[0], "--node", healthy[1], "--node", healthy[2], "--wait", "30s"); code != 0 {
-		t.Fatal(out, err) // from then on they are not new
+		t.Fatal(out, err)
 	}
 	_, port, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(healthy[1], "redis://"), "/0"), ":")
 	one := func(args ...string) string {
@@ -52,7 +52,7 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 	sentinel, _ := redistest.StartSentinel(t)
 	for _, tt := range []struct {
 		what   string
-		node   string // in the place of the third
+		node   string // replaces the third master
 		code   int
 		output string
 	}{
@@ -79,7 +79,7 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 			}
 			code, output := runDoctor(t, healthy[0], healthy[1], tt.node)
 			if tt.code == 0 && strings.Count(output, "warning: ") == 1 && strings.Contains(output, "takes 100ms or more") {
-				return // which may be true of a machine that is busy with other things
+				return // a busy machine can be that slow
 			}
 			if code != tt.code || !strings.Contains(output, tt.output) {
 				t.Errorf("exit code %d, want %d and %q:\n%s", code, tt.code, tt.output, output)
@@ -91,7 +91,8 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 		t.Errorf("of a master that needs its replicas:\n%s", output)
 	}
 	dead := "redis://127.0.0.1:" + redistest.FreePort(t)
-	if code, output := runDoctor(t, healthy[0], dead, "redis://127.0.0.1:"+redistest.FreePort(t)); code != exitFailures || !strings.Contains(output, "too few masters vote") {
+	code, output := runDoctor(t, healthy[0], dead, "redis://127.0.0.1:"+redistest.FreePort(t))
+	if code != exitFailures || !strings.Contains(output, "too few masters vote") {
 		t.Errorf("exit code %d, in an outage:\n%s", code, output)
 	}
 	if code, output := runDoctor(t, healthy[:2]...); code != exitWarnings || !strings.Contains(output, "there are 2 masters") {

@@ -11,9 +11,8 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// The exit codes of redlock itself. Otherwise it ends with the code of the command, or with exitSignal plus the number
-// of the signal that has ended the command. 64, 69 and 75 come from sysexits.h, 124 from timeout(1), and 126 and 127
-// from the shell.
+// Exit codes of redlock itself: 64, 69 and 75 follow sysexits.h, 124 follows timeout(1), and 126 and 127 follow the
+// shell. Otherwise redlock exits with the command's code, or with exitSignal plus the signal that terminated it.
 const (
 	exitFailure       = 1
 	exitUsage         = 64
@@ -25,11 +24,10 @@ const (
 	exitSignal        = 128
 )
 
-// exitError is an error with its exit code. If err is nil, redlock prints nothing, as the command has said what is
-// wrong.
+// exitError is an error with an exit code. If err is nil, nothing is printed.
 type exitError struct {
 	code   int
-	signal syscall.Signal // the signal that has ended the command or the wait for the lock; redlock ends by it too. 0: none
+	signal syscall.Signal // terminated the command or the wait, and is raised again on exit; 0: none
 	err    error
 }
 
@@ -42,12 +40,11 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// usageError is the error for a command line that is not acceptable.
+// usageError returns the error for an invalid command line.
 func usageError(format string, args ...any) error {
 	return &exitError{code: exitUsage, err: fmt.Errorf(format, args...)}
 }
 
-// exitCode returns the exit code for err.
 func exitCode(err error) int {
 	var e *exitError
 	switch {
@@ -60,7 +57,7 @@ func exitCode(err error) int {
 	}
 }
 
-// exitSignalOf returns the signal by which redlock ends after err, or 0.
+// exitSignalOf returns the signal to raise on exit, or 0.
 func exitSignalOf(err error) syscall.Signal {
 	if e, ok := errors.AsType[*exitError](err); ok {
 		return e.signal
@@ -68,7 +65,7 @@ func exitSignalOf(err error) syscall.Signal {
 	return 0
 }
 
-// lockError gives an error of the library its exit code.
+// lockError attaches an exit code to a library error. It returns nil if err is nil.
 func lockError(err error, conflictCode int) error {
 	code := exitFailure
 	switch {
@@ -87,8 +84,8 @@ func lockError(err error, conflictCode int) error {
 	return &exitError{code: code, err: err}
 }
 
-// commandError is the error if the command was not found or did not start. It has the exit code of a shell. Other tools
-// accept a whole line as the command, so the error helps those who try this here.
+// commandError attaches the shell's exit code to a failure to find or start the command. It adds a hint if argv looks
+// like a shell command line, which similar tools accept.
 func commandError(argv []string, err error) error {
 	if len(argv) == 1 && strings.ContainsAny(argv[0], " \t\n") {
 		err = fmt.Errorf("%w; to run a whole line, use a shell: -- sh -c %q", err, argv[0])

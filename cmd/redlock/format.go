@@ -11,7 +11,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// formatState says whether a lock is held. It avoids the word "full", as a semaphore may still have permits.
+// formatState shows StateFull as "held", because "full" would suggest that a semaphore has no permits left.
 func formatState(s redlock.State) string {
 	if s == redlock.StateFull {
 		return "held"
@@ -19,7 +19,6 @@ func formatState(s redlock.State) string {
 	return string(s)
 }
 
-// formatHolder returns the name of a holder.
 func formatHolder(h redlock.Holder) string {
 	name := cmp.Or(h.Label, "without a label")
 	switch {
@@ -45,7 +44,7 @@ func formatTTL(ttl time.Duration) string {
 	return formatDuration(ttl)
 }
 
-// formatDuration rounds a time for people.
+// formatDuration rounds d to a precision that suits its magnitude.
 func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
@@ -57,7 +56,7 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// formatVoting says whether a master formatVoting.
+// formatVoting describes whether a master votes, and if not, why.
 func formatVoting(h redlock.NodeHealth) string {
 	switch {
 	case h.Err != nil:

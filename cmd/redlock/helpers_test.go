@@ -22,7 +22,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// cliProcess is a redlock that was started by a test.
+// cliProcess is a redlock subprocess.
 type cliProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
@@ -37,7 +37,7 @@ func start(t *testing.T, nodes []string, args ...string) *cliProcess {
 	return startWithEnv(t, nil, nodes, args...)
 }
 
-// startWithEnv is start with an environment added.
+// startWithEnv is like start, with additional environment variables.
 func startWithEnv(t *testing.T, env, nodes []string, args ...string) *cliProcess {
 	t.Helper()
 	r := &cliProcess{t: t, cmd: redlockCommand(nodes, args...)}
@@ -48,10 +48,9 @@ func startWithEnv(t *testing.T, env, nodes []string, args ...string) *cliProcess
 	return r
 }
 
-// redlockCommand is a redlock that is not started yet. With the race detector in it, it would sleep for a second
-// before it exits.
+// redlockCommand prepares a redlock subprocess. GORACE shortens the race detector's one-second sleep at exit.
 func redlockCommand(nodes []string, args ...string) *exec.Cmd {
-	if len(args) > 0 && args[0] == "run" && !slices.Contains(args, "--ttl") { // the machine may be busy with other things
+	if len(args) > 0 && args[0] == "run" && !slices.Contains(args, "--ttl") { // tolerate a busy machine
 		args = append([]string{"run", "--node-timeout", "3s"}, args[1:]...)
 	}
 	cmd := exec.Command(program(redlockName), args...)
@@ -61,7 +60,7 @@ func redlockCommand(nodes []string, args ...string) *exec.Cmd {
 
 func (r *cliProcess) start() {
 	r.t.Helper()
-	r.cmd.WaitDelay = 5 * time.Second // should somebody who holds a pipe be left
+	r.cmd.WaitDelay = 5 * time.Second // a leftover process may keep a pipe open
 	if err := r.cmd.Start(); err != nil {
 		r.t.Fatal(err)
 	}
@@ -70,7 +69,7 @@ func (r *cliProcess) start() {
 	r.t.Cleanup(func() { _ = r.cmd.Process.Kill() })
 }
 
-// wait returns the exit code, which is the shell's for a redlock that a signal ended.
+// wait returns the exit code as a shell would report it.
 func (r *cliProcess) wait() int {
 	r.t.Helper()
 	select {
@@ -89,7 +88,7 @@ func (r *cliProcess) wait() int {
 	}
 }
 
-// expect checks the exit code, and that stderr is as many lines as said, with a text in them.
+// expect is like expectText, and also checks the number of lines on stderr.
 func (r *cliProcess) expect(code, lines int, text string) {
 	r.t.Helper()
 	r.expectText(code, text)
@@ -98,7 +97,7 @@ func (r *cliProcess) expect(code, lines int, text string) {
 	}
 }
 
-// expectText checks the exit code, and that stderr has a text in it and is of redlock's form.
+// expectText checks the exit code, that stderr contains text, and that each line has the program's prefix.
 func (r *cliProcess) expectText(code int, text string) {
 	r.t.Helper()
 	got := r.wait()
@@ -113,7 +112,7 @@ func (r *cliProcess) expectText(code int, text string) {
 	}
 }
 
-// tempPath returns a path, and a shell word for it.
+// tempPath returns a temporary path, both plain and quoted for the shell.
 func tempPath(t *testing.T, name string) (path, quoted string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), name)
@@ -147,7 +146,6 @@ func writeFile(t *testing.T, path, content string, mode os.FileMode) {
 	}
 }
 
-// countClients is how many clients a server has.
 func countClients(t *testing.T, s *redistest.Server) int {
 	t.Helper()
 	info, err := s.DB.Info(t.Context(), "clients").Result()
@@ -162,7 +160,7 @@ func countClients(t *testing.T, s *redistest.Server) int {
 	return n
 }
 
-// startMasters starts masters that REDLOCK_NODES names, and a client of them.
+// startMasters starts three masters, sets REDLOCK_NODES, and opens a client.
 func startMasters(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 	t.Helper()
 	servers := redistest.Start(t, 3)
@@ -194,7 +192,8 @@ func mustAcquire(t *testing.T, l redlock.Locker) *redlock.Lease {
 	return lease
 }
 
-// expectOutput runs redlock and checks its exit code and that it writes what matches, spaces aside. The machine may be busy with other things.
+// expectOutput runs redlock, checks its exit code, and matches its output against want with runs of spaces collapsed.
+// It returns stdout. The long node timeout tolerates a busy machine.
 func expectOutput(t *testing.T, code int, want string, args ...string) string {
 	t.Helper()
 	args = slices.Insert(args, 1, "--node-timeout", "3s")
@@ -205,8 +204,7 @@ func expectOutput(t *testing.T, code int, want string, args ...string) string {
 	return stdout
 }
 
-// holdLock starts a redlock whose command runs until end is called; args are the flags and names. It returns once the
-// command runs.
+// holdLock starts redlock run with args and returns once it holds the lock. Calling end releases it.
 func holdLock(t *testing.T, nodes []string, args ...string) (end func()) {
 	t.Helper()
 	held, touch := tempPath(t, "held")
@@ -221,13 +219,13 @@ func holdLock(t *testing.T, nodes []string, args ...string) (end func()) {
 	}
 }
 
-// tryLock runs a command that ends at once, without waiting for the lock; args are the flags and names.
+// tryLock runs true(1) under the lock that args select, without waiting.
 func tryLock(t *testing.T, nodes []string, args ...string) *cliProcess {
 	t.Helper()
 	return start(t, nodes, append(append([]string{"run", "--wait", "0"}, args...), "--", "true")...)
 }
 
-// expectNoWrites checks that nobody writes to a file of stamps.
+// expectNoWrites checks that a file has stopped growing.
 func expectNoWrites(t *testing.T, path string) {
 	t.Helper()
 	before := fileSize(t, path)

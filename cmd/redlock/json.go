@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// These are the output of redlock status --json and redlock list --json. Times are in seconds.
+// The JSON output of redlock status and redlock list. Durations are in seconds.
 type (
 	lockJSON struct {
 		Name    string       `json:"name"`
@@ -24,14 +24,14 @@ type (
 		Label    string     `json:"label"`
 		Writes   bool       `json:"writes"`
 		Released bool       `json:"released"`
-		Since    *time.Time `json:"since"` // null: not known
-		TTL      *float64   `json:"ttl"`   // null: it never ends
+		Since    *time.Time `json:"since"` // null: unknown
+		TTL      *float64   `json:"ttl"`   // null: no expiry
 		Nodes    int        `json:"nodes"`
 	}
 	nodeJSON struct {
 		Node    string   `json:"node"`
 		Error   string   `json:"error,omitempty"`
-		Holders []string `json:"holders"` // their ids
+		Holders []string `json:"holders"` // holder IDs
 	}
 	masterJSON struct {
 		Node       string  `json:"node"`
@@ -60,7 +60,8 @@ func locksJSON(locks []lockStatus) []lockJSON {
 	all := make([]lockJSON, len(locks))
 	for i, l := range locks {
 		all[i] = lockJSON{
-			Name: l.Name, Kind: l.kind, State: string(l.State), Waiting: l.Waiting, Token: int64(l.Token), Holders: []holderJSON{},
+			Name: l.Name, Kind: l.kind, State: string(l.State), Waiting: l.Waiting, Token: int64(l.Token),
+			Holders: []holderJSON{},
 		}
 		for _, h := range l.Holders {
 			all[i].Holders = append(all[i].Holders, newHolderJSON(h))
@@ -91,7 +92,8 @@ func nodesJSON(nodes []redlock.NodeHealth) []masterJSON {
 	all := make([]masterJSON, len(nodes))
 	for i, h := range nodes {
 		all[i] = masterJSON{
-			Node: h.Node, Error: errorText(h.Err), Latency: h.Latency.Seconds(), Skew: h.Skew.Seconds(), Silent: h.Silent.Seconds(),
+			Node: h.Node, Error: errorText(h.Err),
+			Latency: h.Latency.Seconds(), Skew: h.Skew.Seconds(), Silent: h.Silent.Seconds(),
 			Role: h.Role, Mode: h.Mode, Version: h.Version, Eviction: h.Eviction, AppendOnly: h.AppendOnly,
 		}
 	}

@@ -2,7 +2,7 @@ package main
 
 import "github.com/redquorum/locks/redlock"
 
-// locker returns the lock that the flags and names ask for.
+// locker returns the lock selected by the flags and names.
 func (o *runOptions) locker(client *redlock.Client, opts ...redlock.Option) redlock.Locker {
 	switch name := o.names[0]; {
 	case o.permits > 0:
@@ -18,7 +18,7 @@ func (o *runOptions) locker(client *redlock.Client, opts ...redlock.Option) redl
 	}
 }
 
-// checkKind refuses flags that contradict each other, or that have no effect on this kind of lock.
+// checkKind rejects flags that conflict, or that have no effect on the selected kind of lock.
 func (o *runOptions) checkKind(hasPermits bool) error {
 	var kinds []string
 	for _, k := range []struct {

@@ -56,8 +56,7 @@ func TestRun_Group(t *testing.T) {
 	}
 }
 
-// With --fair nobody passes the one who came first, also when it is slow to come: here it is stopped, for less than the
-// 3 s after which it would be taken for dead. Without --fair the second would not wait for it.
+// The first waiter keeps its position while it is suspended for less than the 3 s ticket TTL.
 func TestRun_FairIsFIFO(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -82,7 +81,7 @@ func TestRun_FairIsFIFO(t *testing.T) {
 	}
 }
 
-// queueLength is how many wait for a mutex, by the node that knows of the fewest.
+// queueLength returns the shortest length of a mutex's wait queue on any server.
 func queueLength(t *testing.T, servers []*redistest.Server, name string) int {
 	t.Helper()
 	least := math.MaxInt

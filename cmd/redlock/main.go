@@ -15,13 +15,13 @@ import (
 )
 
 func main() {
-	logging.Disable() // go-redis writes to stderr what the errors of the library say too
+	logging.Disable() // go-redis would log failures that the returned errors already describe
 	err := execute(os.Args[1:], os.Stdout, os.Stderr)
 	raiseSignal(exitSignalOf(err))
 	os.Exit(exitCode(err))
 }
 
-// execute runs the command line. It writes an error to stderr, in one line, and returns it.
+// execute runs the command line. Any error is both printed to stderr and returned.
 func execute(args []string, stdout, stderr io.Writer) error {
 	root := newRootCommand()
 	root.SetArgs(args)
@@ -45,21 +45,23 @@ command runs on one host at a time.`,
 		Args:          rejectUnknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Version:       version(),
-		SilenceErrors: true, // execute writes them, in one line
+		SilenceErrors: true, // execute prints them
 		SilenceUsage:  true,
 
 		SuggestionsMinimumDistance: 2,
 	}
 	root.SetVersionTemplate("redlock {{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(newRunCommand(), newListCommand(), newStatusCommand(), newReleaseCommand(), newDoctorCommand(), demo.Command(), newVersionCommand())
+	root.AddCommand(newRunCommand(), newListCommand(), newStatusCommand(), newReleaseCommand(), newDoctorCommand(),
+		demo.Command(), newVersionCommand())
 	return root
 }
 
-// missingUnitPattern matches what pflag says of a duration without a unit, which is the most common mistake.
-var missingUnitPattern = regexp.MustCompile(`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
+// missingUnitPattern matches pflag's error for a duration without a unit.
+var missingUnitPattern = regexp.MustCompile(
+	`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
 
-// flagError says what is wrong with the flags of a command.
+// flagError converts a flag parsing error to a usage error with a hint.
 func flagError(cmd *cobra.Command, err error) error {
 	if m := missingUnitPattern.FindStringSubmatch(err.Error()); m != nil {
 		return usageError("%s: %s has no unit; write for example %ss", m[3], m[1], m[2])
@@ -71,7 +73,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usageError("%v (%ssee %s --help)", err, hint, cmd.CommandPath())
 }
 
-// rejectUnknownCommand refuses a name that is not a command.
+// rejectUnknownCommand returns a usage error for an unknown subcommand, suggesting similar names.
 func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -83,11 +85,18 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	return usageError("unknown command %q (%s)", args[0], hint)
 }
 
-// printError writes err in one line, unless it is nil or empty.
+// disableFileCompletion keeps shells from suggesting file names as values of the given flags.
+func disableFileCompletion(cmd *cobra.Command, flags ...string) {
+	for _, name := range flags {
+		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for an undefined flag
+	}
+}
+
+// printError prints err on a single line, unless it is nil or its message is empty.
 func printError(w io.Writer, err error) {
 	if err == nil || err.Error() == "" {
 		return
 	}
-	line := strings.TrimPrefix(err.Error(), "redlock: ") // the library's errors begin with it
+	line := strings.TrimPrefix(err.Error(), "redlock: ") // library errors already have the prefix
 	fmt.Fprintf(w, "redlock: %s\n", escape(strings.ReplaceAll(line, "\n", "; ")))
 }

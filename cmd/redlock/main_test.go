@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// The test binary is also the programs that the tests run: it looks at the name that it was called by.
+// The test binary doubles as these programs, depending on the name it is invoked by.
 const (
 	redlockName = "redlock"
 	stampName   = "stamp"
 )
 
-// programs is where they are, set by TestMain.
+// programs is the directory of symlinks to the test binary, set by TestMain.
 var programs string
 
 func program(name string) string { return filepath.Join(programs, name) }
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	case stampName:
 		writeStamps(os.Args[1])
 	default:
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // so that children start without what nohup(1) has ignored
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // under nohup(1), children would inherit SIG_IGN
 		os.Exit(withPrograms(m))
 	}
 }
@@ -52,7 +52,7 @@ func withPrograms(m *testing.M) int {
 	return m.Run()
 }
 
-// writeStamps appends the time to a file every 10 ms. TERM is only noted. It ends by itself after a minute.
+// writeStamps appends a timestamp to a file every 10 ms for a minute. It records SIGTERM without exiting.
 func writeStamps(path string) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -78,7 +78,7 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 	for _, test := range []struct {
 		args           string
 		code           int
-		stdout, stderr string // a part of it
+		stdout, stderr string // substrings
 	}{
 		{args: "", stdout: "Available Commands:"},
 		{args: "--help", stdout: "completion"},
@@ -97,9 +97,15 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 		{args: "run", code: 64, stderr: "redlock: missing NAME: write the lock's name before --, as in redlock run NAME -- CMD\n"},
 		{args: "run --", code: 64, stderr: "redlock: missing NAME: "},
 		{args: "run -- true", code: 64, stderr: "redlock: missing NAME: "},
-		{args: "run job", code: 64, stderr: "redlock: missing --: write it between the lock's name and the command, as in redlock run NAME -- CMD\n"},
+		{
+			args: "run job",
+			code: 64, stderr: "redlock: missing --: write it between the lock's name and the command, as in redlock run NAME -- CMD\n",
+		},
 		{args: "run job true", code: 64, stderr: "redlock: missing --: "},
-		{args: "run job ls --all", code: 64, stderr: "redlock: unknown flag: --all (if it belongs to the command to run, write -- before the command; see redlock run --help)"},
+		{
+			args: "run job ls --all",
+			code: 64, stderr: "redlock: unknown flag: --all (if it belongs to the command to run, write -- before the command; see redlock run --help)",
+		},
 		{args: "run job ls -l", code: 64, stderr: "write -- before"},
 		{args: "run job --", code: 64, stderr: "redlock: missing CMD: write the command after --, as in redlock run NAME -- CMD\n"},
 		{args: "run job other --", code: 64, stderr: "redlock: missing CMD: "},
@@ -113,17 +119,35 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 		{args: "run --unknown job -- true", code: 64, stderr: "redlock: unknown flag: --unknown (see redlock run --help)"},
 		{args: "run job -- true", code: 64, stderr: "redlock: no masters: use --node for each of them, or set REDLOCK_NODES"},
 		{args: "run --node redis://a --ttl 1ms job -- true", code: 64, stderr: "redlock: --ttl 1ms is too short, the minimum is 10ms"},
-		{args: "run --node redis://a --max-ttl 1ms job -- true", code: 64, stderr: "redlock: --max-ttl 1ms is too short, the minimum is 10ms"},
-		{args: "run --node redis://a --node-timeout 1ms job -- true", code: 64, stderr: "redlock: --node-timeout 1ms is too short, the minimum is 10ms"},
-		{args: "run --node redis://a --node-timeout 9s job -- true", code: 64, stderr: "a node timeout of 9s are together too long for a TTL of 10s"},
+		{
+			args: "run --node redis://a --max-ttl 1ms job -- true",
+			code: 64, stderr: "redlock: --max-ttl 1ms is too short, the minimum is 10ms",
+		},
+		{
+			args: "run --node redis://a --node-timeout 1ms job -- true",
+			code: 64, stderr: "redlock: --node-timeout 1ms is too short, the minimum is 10ms",
+		},
+		{
+			args: "run --node redis://a --node-timeout 9s job -- true",
+			code: 64, stderr: "a node timeout of 9s are together too long for a TTL of 10s",
+		},
 		{args: "run --node redis://a --wait -1s job -- true", code: 64, stderr: "redlock: --wait -1s"},
-		{args: "run --node redis://a --wait 9ms job -- true", code: 64, stderr: "redlock: --wait 9ms is too short: write 0 (do not wait) or at least 10ms\n"},
+		{
+			args: "run --node redis://a --wait 9ms job -- true",
+			code: 64, stderr: "redlock: --wait 9ms is too short: write 0 (do not wait) or at least 10ms\n",
+		},
 		{args: "run --node redis://a --max-hold 1ms job -- true", code: 64, stderr: "redlock: --max-hold 1ms"},
 		{args: "run --node redis://a --kill-after -1s job -- true", code: 64, stderr: "redlock: --kill-after -1s"},
 		{args: "run --node redis://a --min-hold 1ms job -- true", code: 64, stderr: "redlock: --min-hold 1ms"},
 		{args: "run --node redis://a --min-hold -1s job -- true", code: 64, stderr: "redlock: --min-hold -1s"},
-		{args: "run --node redis://a --min-hold 2h --max-hold 1h job -- true", code: 64, stderr: "redlock: --min-hold 2h0m0s is longer than --max-hold 1h0m0s"},
-		{args: "run --node redis://a --min-hold 1d12h --max-hold 0.5d job -- true", code: 64, stderr: "36h0m0s is longer than --max-hold 12h0m0s"},
+		{
+			args: "run --node redis://a --min-hold 2h --max-hold 1h job -- true",
+			code: 64, stderr: "redlock: --min-hold 2h0m0s is longer than --max-hold 1h0m0s",
+		},
+		{
+			args: "run --node redis://a --min-hold 1d12h --max-hold 0.5d job -- true",
+			code: 64, stderr: "36h0m0s is longer than --max-hold 12h0m0s",
+		},
 		{args: "run --wait 999999d job -- true", code: 64, stderr: `invalid duration "999999d"`},
 		{args: "run --wait 1d-1h job -- true", code: 64, stderr: `invalid duration "1d-1h"`},
 		{args: "run --node redis://a --permits 0 job -- true", code: 64, stderr: "redlock: --permits 0 must be 1 to 1048576"},
@@ -131,13 +155,22 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 		{args: "run --node redis://a --permits 2 --shared job -- true", code: 64, stderr: "redlock: --permits and --shared"},
 		{args: "run --node redis://a --permits 2 --writer job -- true", code: 64, stderr: "redlock: --permits and --writer"},
 		{args: "run --node redis://a --shared --writer job -- true", code: 64, stderr: "redlock: --shared and --writer"},
-		{args: "run --node redis://a --permits 2 job other -- true", code: 64, stderr: "redlock: --permits is for one NAME, and you have 2"},
+		{
+			args: "run --node redis://a --permits 2 job other -- true",
+			code: 64, stderr: "redlock: --permits is for one NAME, and you have 2",
+		},
 		{args: "run --node redis://a --shared job other -- true", code: 64, stderr: "redlock: --shared is for one NAME"},
 		{args: "run --node redis://a --writer job other -- true", code: 64, stderr: "redlock: --writer is for one NAME"},
 		{args: "run --node redis://a --permits 2 --fair job -- true", code: 64, stderr: "redlock: --fair does nothing with --permits"},
 		{args: "run --node redis://a --writer --fair job -- true", code: 64, stderr: "redlock: --fair does nothing with --writer"},
-		{args: "run --node redis://a --permits 2 --min-hold 1s job -- true", code: 64, stderr: "redlock: --min-hold does not work with --permits"},
-		{args: "run --node redis://a --shared --min-hold 1s job -- true", code: 64, stderr: "redlock: --min-hold does not work with --shared"},
+		{
+			args: "run --node redis://a --permits 2 --min-hold 1s job -- true",
+			code: 64, stderr: "redlock: --min-hold does not work with --permits",
+		},
+		{
+			args: "run --node redis://a --shared --min-hold 1s job -- true",
+			code: 64, stderr: "redlock: --min-hold does not work with --shared",
+		},
 		{args: "run --node redis://a -E 256 job -- true", code: 64, stderr: "redlock: --conflict-exit-code 256"},
 		{args: "run --node redis://a --node redis://a job -- true", code: 64, stderr: "same address"},
 		{args: "status", code: 64, stderr: "redlock: no masters: use --node for each of them, or set REDLOCK_NODES"},
@@ -160,7 +193,7 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 	}
 }
 
-// splitArgs splits at single spaces: a space at the end makes an empty last argument, as shells complete it.
+// splitArgs splits at single spaces. A trailing space yields an empty argument, as in shell completion.
 func splitArgs(args string) []string {
 	if args == "" {
 		return nil

@@ -31,8 +31,7 @@ func TestStopPolicy_NextAction(t *testing.T) {
 	}
 }
 
-// Whatever the settings: TERM leaves room for two failed extensions in a row, KILL falls before the end, and the
-// lease is looked at often enough for that.
+// For any settings, SIGTERM leaves room for two failed renewals, and polling delivers SIGKILL before expiry.
 func TestStopPolicy_FitsLease(t *testing.T) {
 	for _, ttl := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second, 10 * time.Second, time.Hour} {
 		for _, killAfter := range []time.Duration{0, time.Millisecond, 5 * time.Second, 24 * time.Hour} {

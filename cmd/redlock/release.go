@@ -58,7 +58,7 @@ func newReleaseCommand() *cobra.Command {
 	o.registerFlags(cmd)
 	cmd.Flags().StringVar(&o.holder, "holder", "", "the `ID` of the holder, if there are several: from redlock status --json, or its REDLOCK_HOLDER")
 	cmd.Flags().BoolVar(&o.yes, "yes", false, "do not ask")
-	_ = cmd.RegisterFlagCompletionFunc("holder", cobra.NoFileCompletions) // fails only for a flag that is not there
+	disableFileCompletion(cmd, "holder")
 	return cmd
 }
 
@@ -107,9 +107,11 @@ func (h heldLock) String() string {
 		formatHolder(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), formatAge(h.Since), formatTTL(h.TTL))
 }
 
-// selectHolder returns the holder whose lock is released.
+// selectHolder returns the holder that --holder identifies, or the only holder if the flag is absent.
 func (o *releaseOptions) selectHolder(name string, all []heldLock) (heldLock, error) {
-	matches := slices.DeleteFunc(slices.Clone(all), func(h heldLock) bool { return o.holder != "" && !node.IsMeant(o.holder, h.ID) })
+	matches := slices.DeleteFunc(slices.Clone(all), func(h heldLock) bool {
+		return o.holder != "" && !node.IsMeant(o.holder, h.ID)
+	})
 	if len(matches) == 1 {
 		return matches[0], nil
 	}
@@ -120,10 +122,11 @@ func (o *releaseOptions) selectHolder(name string, all []heldLock) (heldLock, er
 	for i, h := range all {
 		ids[i] = fmt.Sprintf("%s (%s)", h.ID, formatHolder(h.Holder))
 	}
-	return heldLock{}, usageError("there are several holders: choose one of these with --holder: %s", strings.Join(ids, ", "))
+	return heldLock{}, usageError("there are several holders: choose one of these with --holder: %s",
+		strings.Join(ids, ", "))
 }
 
-// confirm asks the user.
+// confirm returns nil if --yes is set or the user agrees to the release.
 func (o *releaseOptions) confirm() error {
 	if o.yes {
 		return nil
@@ -132,7 +135,7 @@ func (o *releaseOptions) confirm() error {
 		return usageError("cannot ask you without a terminal: use --yes to release the lock")
 	}
 	fmt.Fprint(o.out, "Release it? [y/N] ")
-	answer, _ := bufio.NewReader(o.in).ReadString('\n') // the end of the input means no
+	answer, _ := bufio.NewReader(o.in).ReadString('\n') // EOF means no
 	if strings.ToLower(strings.TrimSpace(answer)) != "y" {
 		return &exitError{code: exitFailure, err: errors.New("nothing was released")}
 	}

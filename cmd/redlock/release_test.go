@@ -14,13 +14,15 @@ func TestRelease_RevokesLease(t *testing.T) {
 	_, client := startMasters(t)
 	expectOutput(t, exitFailure, `nobody holds "job"`, "release", "--yes", "job")
 	lease := mustAcquire(t, client.Mutex("job"))
-	expectOutput(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`, "release", "--yes", "job")
+	expectOutput(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`,
+		"release", "--yes", "job")
 	if err := lease.Verify(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {
 		t.Error(err)
 	}
 
 	first, second := mustAcquire(t, client.Semaphore("job", 2)), mustAcquire(t, client.Semaphore("job", 2))
-	expectOutput(t, exitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`, "release", "--yes", "job")
+	expectOutput(t, exitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`,
+		"release", "--yes", "job")
 	expectOutput(t, exitUsage, `with --holder`, "release", "--yes", "--holder", "1", "job")
 	status, err := client.Semaphore("job", 2).Inspect(t.Context())
 	if err != nil {
@@ -32,7 +34,7 @@ func TestRelease_RevokesLease(t *testing.T) {
 	}
 
 	first, second = mustAcquire(t, client.Semaphore("other", 2)), mustAcquire(t, client.Semaphore("other", 2))
-	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as REDLOCK_HOLDER tells it
+	expectOutput(t, 0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as in REDLOCK_HOLDER
 	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); a != nil || !errors.Is(b, redlock.ErrLeaseLost) {
 		t.Errorf("the second permit should be lost: %v, %v", a, b)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// waitNoticeDelay is how long an outage may last before redlock says that it waits.
+// waitNoticeDelay is how long redlock waits for a lock before printing the reason.
 const waitNoticeDelay = time.Second
 
 // runOptions are the flags and arguments of redlock run.
@@ -28,10 +28,10 @@ type runOptions struct {
 	wait         time.Duration // negative: no limit
 	maxHold      time.Duration // 0: no limit
 	killAfter    time.Duration
-	conflictCode int  // the exit code if somebody else holds the lock
-	quiet        bool // print nothing then
+	conflictCode int  // exit code if the lock is held elsewhere
+	quiet        bool // suppresses contention messages and advice
 
-	permits int // of a semaphore; 0: it is not a semaphore
+	permits int // 0: not a semaphore
 	shared  bool
 	writer  bool
 	fair    bool
@@ -69,13 +69,12 @@ func newRunCommand() *cobra.Command {
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "print nothing if somebody else holds the lock, and no advice")
 	f.StringVar(&o.Label, "label", "", "the name that others see while you hold the lock (default: host and process)")
 	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if somebody else holds the lock")
-	for _, name := range []string{"ttl", "max-ttl", "wait", "max-hold", "min-hold", "kill-after", "permits", "conflict-exit-code", "label"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions) // fails only for a flag that is not there
-	}
+	disableFileCompletion(cmd,
+		"ttl", "max-ttl", "wait", "max-hold", "min-hold", "kill-after", "permits", "conflict-exit-code", "label")
 	return cmd
 }
 
-// completeRun completes the command and its arguments with file names. Names of locks cannot be completed.
+// completeRun offers file name completion for everything after the first lock name.
 func completeRun(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -83,9 +82,9 @@ func completeRun(_ *cobra.Command, args []string, _ string) ([]cobra.Completion,
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
-// run runs the command under the lock. Its error has the exit code.
+// run runs the command under the lock. The error carries the exit code.
 func (o *runOptions) run(ctx context.Context) error {
-	path, err := exec.LookPath(o.argv[0]) // first, so that no lock is taken if there is no such command
+	path, err := exec.LookPath(o.argv[0]) // fail before acquiring the lock
 	if err != nil {
 		return commandError(o.argv, err)
 	}
@@ -93,7 +92,7 @@ func (o *runOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The error is of no interest: Release has already returned what went wrong with the lock.
+	// Close can only repeat an error that Release has reported.
 	defer func() { _ = client.Close() }()
 	if !o.quiet {
 		printError(o.stderr, evenCountWarning(len(o.URLs)))
@@ -106,7 +105,7 @@ func (o *runOptions) run(ctx context.Context) error {
 		return err
 	}
 	acquired := time.Now()
-	notifyUnlessIgnored(signals, userSignals) // not earlier, as they must not end the wait for the lock
+	notifyUnlessIgnored(signals, userSignals) // only now, because they must not interrupt the wait
 	c, err := startChild(path, o.argv, childEnv(lease))
 	if err != nil {
 		printError(o.stderr, o.releaseUnused(client, lease))
@@ -114,15 +113,17 @@ func (o *runOptions) run(ctx context.Context) error {
 	}
 	w := watchdog{lease: lease, child: c, policy: newStopPolicy(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
 	status := w.wait(filterBroadcasts(signals))
-	hadLeftovers := c.cleanUp() // before the release: nothing of the command may run beside the next holder
+	hadLeftovers := c.cleanUp() // before the release, so that no process overlaps with the next holder
 	if hadLeftovers && !w.signaled && w.cause == nil && status.signal == 0 {
-		printError(o.stderr, errors.New("killed the processes that the command had left running, as they would go on without the lock. If they should, start them with setsid; if they need more time, raise --kill-after"))
+		printError(o.stderr, errors.New("killed the processes that the command had left running, "+
+			"as they would go on without the lock. If they should, start them with setsid; "+
+			"if they need more time, raise --kill-after"))
 	}
 	err = lease.Release(context.Background())
 	if w.cause != nil {
 		return &exitError{code: exitLeaseLost, err: withReleaseError(w.cause, err)}
 	}
-	printError(o.stderr, err) // it does not change the exit code: the work is done, and the lock ends with its TTL
+	printError(o.stderr, err) // the exit code is unaffected: the work is done, and the lock will expire
 	if status.code != 0 {
 		return &exitError{code: status.code, signal: status.signal}
 	}
@@ -141,20 +142,23 @@ func (o *runOptions) releaseUnused(client *redlock.Client, lease *redlock.Lease)
 	return err
 }
 
-// withReleaseError adds what the masters answered to the release, if the reason for the end does not have their answers.
+// withReleaseError appends releaseErr to cause, so that the message includes each master's reply.
 func withReleaseError(cause, releaseErr error) error {
-	if releaseErr == nil || errors.Is(cause, redlock.ErrLeaseLost) { // a loss has their answers already
+	if releaseErr == nil || errors.Is(cause, redlock.ErrLeaseLost) { // a loss already lists the replies
 		return cause
 	}
 	return fmt.Errorf("%w: %s", cause, strings.TrimPrefix(releaseErr.Error(), "redlock: "))
 }
 
 func (o *runOptions) openLockClient() (*redlock.Client, error) {
-	return o.clientConfig.openClient(redlock.WithAutoExtend(true), redlock.WithFair(o.fair), redlock.WithMaxHold(o.maxHold), redlock.WithMinHold(o.minHold))
+	return o.openClient(redlock.WithAutoExtend(true), redlock.WithFair(o.fair),
+		redlock.WithMaxHold(o.maxHold), redlock.WithMinHold(o.minHold))
 }
 
-// acquireUntilSignal acquires the lock, unless a signal ends the wait first.
-func (o *runOptions) acquireUntilSignal(ctx context.Context, client *redlock.Client, signals <-chan os.Signal) (*redlock.Lease, error) {
+// acquireUntilSignal acquires the lock, unless a signal interrupts the wait.
+func (o *runOptions) acquireUntilSignal(
+	ctx context.Context, client *redlock.Client, signals <-chan os.Signal,
+) (*redlock.Lease, error) {
 	type result struct {
 		lease *redlock.Lease
 		err   error
@@ -174,15 +178,16 @@ func (o *runOptions) acquireUntilSignal(ctx context.Context, client *redlock.Cli
 		return r.lease, nil
 	case sig := <-signals:
 		cancel()
-		if r := <-results; r.lease != nil { // acquired at the same moment
+		if r := <-results; r.lease != nil { // the acquisition raced with the signal
 			printError(o.stderr, o.releaseUnused(client, r.lease))
 		}
 		number, _ := sig.(syscall.Signal)
-		return nil, &exitError{code: exitSignal + int(number), signal: number, err: fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)}
+		err := fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)
+		return nil, &exitError{code: exitSignal + int(number), signal: number, err: err}
 	}
 }
 
-// acquireError is the error if redlock did not get the lock.
+// acquireError maps a failed acquisition to its exit code. With --quiet, contention has no message.
 func (o *runOptions) acquireError(err error) error {
 	if o.quiet && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
 		return &exitError{code: o.conflictCode}
@@ -190,7 +195,7 @@ func (o *runOptions) acquireError(err error) error {
 	return lockError(err, o.conflictCode)
 }
 
-// acquireLock tries to get the acquireLock once, and then waits if it may. While it waits, it says why.
+// acquireLock makes one attempt and then, if --wait allows, blocks and reports why it is waiting.
 func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*redlock.Lease, error) {
 	start := time.Now()
 	locker := o.locker(client)
@@ -200,9 +205,10 @@ func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*
 		return lease, err
 	}
 	if !outage && o.wouldDeadlock(ctx, locker) {
-		return nil, fmt.Errorf("%w: the command that runs this redlock holds %q itself, so waiting would never end", err, strings.Join(o.names, ","))
+		return nil, fmt.Errorf("%w: the command that runs this redlock holds %q itself, so waiting would never end",
+			err, strings.Join(o.names, ","))
 	}
-	if outage || !o.quiet { // also with --quiet: a mistake in the masters' addresses looks like an outage
+	if outage || !o.quiet { // outages are always reported, because a mistyped address looks like one
 		line := fmt.Errorf("waiting: %s", strings.TrimPrefix(withAuthAdvice(err).Error(), "redlock: "))
 		timer := time.AfterFunc(waitNoticeDelay, func() { printError(o.stderr, line) })
 		defer timer.Stop()
@@ -214,10 +220,10 @@ func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*
 	return o.locker(client, opts...).Acquire(ctx)
 }
 
-// outerVariable has the ids of all leases that the command runs under. There may be several, if redlock runs redlock.
+// outerVariable lists the public holder IDs of all enclosing invocations of redlock run.
 const outerVariable = "REDLOCK_OUTER"
 
-// wouldDeadlock reports whether this redlock runs under the lock that it wants.
+// wouldDeadlock reports whether an enclosing redlock run holds l.
 func (o *runOptions) wouldDeadlock(ctx context.Context, l redlock.Locker) bool {
 	outer := strings.Fields(os.Getenv(outerVariable))
 	lock, ok := l.(interface {
@@ -236,15 +242,15 @@ func (o *runOptions) wouldDeadlock(ctx context.Context, l redlock.Locker) bool {
 			own++
 		}
 	}
-	return own > 0 && own >= o.permits // otherwise somebody else may release a permit
+	return own > 0 && own >= o.permits // otherwise another holder may release a permit
 }
 
-// childEnv returns the environment of the command. It does not have the masters and their password, which the command
-// does not need. If a name is there twice, exec uses the last entry, so the innermost lock wins.
+// childEnv returns the command's environment, without the masters' addresses and password. For duplicate names os/exec
+// uses the last entry, so the innermost lock wins.
 func childEnv(lease *redlock.Lease) []string {
 	own := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return strings.EqualFold(name, nodesVariable) || strings.EqualFold(name, env.Password) // on Windows, names ignore case
+		return strings.EqualFold(name, nodesVariable) || strings.EqualFold(name, env.Password) // Windows ignores case
 	})
 	own = append(own,
 		"REDLOCK_NAME="+lease.Name(),

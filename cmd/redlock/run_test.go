@@ -86,7 +86,7 @@ func TestRun_SetsEnvironment(t *testing.T) {
 	}
 }
 
-// Of two at the same time one runs. The winner goes on until the other has given up.
+// The winner keeps running until the loser has given up.
 func TestRun_MutualExclusion(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -127,7 +127,7 @@ func TestRun_WaitsForLock(t *testing.T) {
 	start(t, nodes, "run", "--wait", "0", "job", "--", "true").expect(75, 1, "not acquired")
 	start(t, nodes, "run", "--wait", "2s", "job", "--", "true").expectText(75, "wait expired: not acquired")
 	start(t, nodes, "run", "--wait", "1s", "-E", "0", "job", "--", "false").expectText(0, "not acquired")
-	start(t, nodes, "run", "--wait", "0", "-q", "job", "--", "true").expect(75, 0, "") // cron mails what is written
+	start(t, nodes, "run", "--wait", "0", "-q", "job", "--", "true").expect(75, 0, "") // cron mails any output
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		redistest.Eventually(t, "nobody waits", func() bool { return countClients(t, servers[0]) == alone })
 		waiting := start(t, nodes, "run", "job", "--", "true")
@@ -152,7 +152,7 @@ func TestRun_NoQuorum(t *testing.T) {
 	for _, s := range servers {
 		nodes = append(nodes, "redis://:secret@"+s.Addr)
 	}
-	start(t, nodes, "run", "job", "--", "true").expect(69, 1, "WRONGPASS") // waiting cannot mend it
+	start(t, nodes, "run", "job", "--", "true").expect(69, 1, "WRONGPASS") // retrying cannot help
 	start(t, nodes, "run", "job", "--", "true").expect(69, 1, "; check user and password\n")
 	start(t, redistest.URLs(servers), "run", "job", "--", "true").expect(69, 1, "; check user and password\n")
 	for _, s := range servers {
@@ -169,8 +169,7 @@ func TestRun_NoQuorum(t *testing.T) {
 	}
 }
 
-// That the user may not do something is told as that. Where few nodes refuse the user, it is worth waiting for the end
-// of an outage of others.
+// If only a minority rejects the credentials, run still waits for the other masters to recover.
 func TestRun_AuthAdvice(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -183,7 +182,7 @@ func TestRun_AuthAdvice(t *testing.T) {
 	}
 	start(t, nodes, "run", "job", "--", "true").expect(69, 1, "; check user and password, and what the user may do\n")
 
-	start(t, redistest.URLs(servers), "run", "job", "--", "true").expect(0, 0, "") // new masters have to be met all together
+	start(t, redistest.URLs(servers), "run", "job", "--", "true").expect(0, 0, "") // first use needs every master
 	mixed := append(redistest.URLs(servers[:2]), "redis://poor:wrong@"+servers[2].Addr)
 	start(t, mixed, "run", "job", "--", "true").expect(0, 0, "")
 	servers[1].Kill()
@@ -195,7 +194,6 @@ func TestRun_AuthAdvice(t *testing.T) {
 	start(t, mixed, "run", "--wait", "2s", "job", "--", "true").expect(69, 2, "; check user and password\n")
 }
 
-// An even number of nodes is told, once, and changes nothing.
 func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 4))
@@ -204,7 +202,7 @@ func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	start(t, nodes[:2], "run", "job", "--", "true").expect(0, 1, "redlock: warning: of 2 masters 0 may fail, the same as of 1: use")
 	start(t, nodes[:2], "run", "--quiet", "job", "--", "true").expect(0, 0, "")
 	start(t, nodes[:1], "run", "job", "--", "true").expect(0, 0, "")
-	others := redistest.URLs(redistest.Start(t, 3)) // masters of four are not masters of three
+	others := redistest.URLs(redistest.Start(t, 3)) // the first set has recorded a size of four
 	start(t, others, "run", "job", "--", "true").expect(0, 0, "")
 }
 
@@ -225,12 +223,12 @@ func TestRun_NoMinHoldIfNotStarted(t *testing.T) {
 	start(t, nodes, "run", "--wait", "0", "a", "b", "c", "--", "true").expect(0, 0, "")
 }
 
-// Who waits is told for whom, once. With --quiet nobody is.
+// A waiter names the holder once, unless --quiet is set.
 func TestRun_ReportsWaiting(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
 	end := holdLock(t, nodes, "--label", "web-3", "job")
-	quiet := start(t, nodes, "run", "--quiet", "job", "--", "true") // first: it has waited for longer
+	quiet := start(t, nodes, "run", "--quiet", "job", "--", "true") // started first, so it waits longer
 	told := start(t, nodes, "run", "job", "--", "true")
 	redistest.Eventually(t, "it says that it waits", func() bool { return strings.Contains(told.stderr.String(), "waiting") })
 	end()
@@ -238,7 +236,6 @@ func TestRun_ReportsWaiting(t *testing.T) {
 	told.expect(0, 1, "held by web-3 for")
 }
 
-// A script under a lock runs another one that wants the same lock.
 func TestRun_DetectsSelfDeadlock(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
@@ -249,7 +246,7 @@ func TestRun_DetectsSelfDeadlock(t *testing.T) {
 		code  int
 	}{
 		{[]string{"job"}, "job -- true", exitNotAcquired},
-		{[]string{"job"}, "other -- env " + inner + "job -- true", exitNotAcquired}, // further out
+		{[]string{"job"}, "other -- env " + inner + "job -- true", exitNotAcquired}, // nested twice
 		{[]string{"--permits", "1", "job"}, "--permits 1 job -- true", exitNotAcquired},
 		{[]string{"--shared", "job"}, "--writer job -- true", exitNotAcquired},
 		{[]string{"--permits", "2", "job"}, "--permits 2 job -- true", 0},

@@ -13,17 +13,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// broadcastWindow is how long the command, or the witness, may take to get a signal that was sent to all.
+var (
+	// terminationSignals are forwarded to the command's process group.
+	terminationSignals = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
+
+	// userSignals are forwarded to the command alone, as they would terminate children that do not handle them.
+	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
+
+	// discardedSignals must not affect redlock while the command runs: SIGTSTP would suspend renewal but not the
+	// command, and SIGPIPE would skip the release. They are caught because the command would inherit SIG_IGN.
+	discardedSignals = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
+)
+
+// broadcastWindow is the time allowed for a signal sent to a whole service to reach all its processes.
 const broadcastWindow = 250 * time.Millisecond
 
-// filterBroadcasts returns the signals that redlock has to pass on.
+// filterBroadcasts returns the signals to forward, omitting those that the command is known to have received directly.
 //
-// Service managers often send TERM to redlock and to the command. Many commands take a second TERM for "end at once,
-// without saving". So redlock waits a moment before it passes TERM on: by then a command that has got it has often
-// ended.
+// Service managers often send SIGTERM to both redlock and the command, and many commands abort their graceful shutdown
+// on a second one. SIGTERM is therefore delayed by broadcastWindow, which lets a quick command exit first.
 //
-// systemd sends TERM to every process of the service, and some commands take their time to end. So there redlock starts
-// another process, the witness. If a signal ends the witness, it was sent to all.
+// Under systemd, a probe process covers slow commands too: a signal that terminates it was sent to the whole service.
 func filterBroadcasts(signals <-chan os.Signal) <-chan os.Signal {
 	forward := make(chan os.Signal)
 	go func() {
@@ -45,14 +55,14 @@ func filterBroadcasts(signals <-chan os.Signal) <-chan os.Signal {
 	return forward
 }
 
-// startSignalProbe starts a process that does nothing, and reports when it has ended. It returns nil if this is not a
-// systemd service. The process has its own session, because signals to the group of redlock do not reach the command
-// either, and so that it is not taken for a descendant of the command.
+// startSignalProbe starts an idle process and returns a channel that receives its exit time, or nil outside systemd.
+// The probe has its own session so that, like the command, it misses signals sent to redlock's process group, and so
+// that it is not mistaken for a descendant of the command.
 func startSignalProbe() <-chan time.Time {
 	if os.Getenv("INVOCATION_ID") == "" {
 		return nil
 	}
-	cmd := exec.Command("cat") // it ends with its input, and so with redlock
+	cmd := exec.Command("cat") // exits with redlock, which holds its stdin
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if _, err := cmd.StdinPipe(); err != nil || cmd.Start() != nil {
 		return nil
@@ -65,26 +75,14 @@ func startSignalProbe() <-chan time.Time {
 	return ended
 }
 
-var (
-	// terminationSignals are the signals that are passed on to the command.
-	terminationSignals = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT}
-
-	// userSignals are passed on to the command alone, as they would terminate children that do not handle them.
-	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
-
-	// discardedSignals are signals that must not stop or end this process while the command runs. TSTP (Ctrl-Z) would stop the
-	// extensions but not the command. PIPE would end redlock, without a release, if nobody reads its messages. They are
-	// caught and not ignored, as the command would ignore them too.
-	discardedSignals = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
-)
-
-// raiseSignal ends this process by a signal if users end things with it. A shell ends its script only if the command was
-// ended by INT itself. raiseSignal returns if the signal does nothing, as for the first process of a container.
+// raiseSignal terminates this process with sig if it is SIGINT, SIGTERM or SIGHUP. An exit code is not enough: a shell
+// aborts its script only if the child died of SIGINT. It returns if the signal would have no effect, as for PID 1.
 func raiseSignal(sig syscall.Signal) {
-	if !slices.Contains([]syscall.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP}, sig) || signal.Ignored(sig) || unix.Getpid() == 1 {
+	raisable := []syscall.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP}
+	if !slices.Contains(raisable, sig) || signal.Ignored(sig) || unix.Getpid() == 1 {
 		return
 	}
 	signal.Reset(sig)
 	_ = unix.Kill(unix.Getpid(), sig)
-	<-time.After(time.Second) // the signal comes sooner
+	<-time.After(time.Second) // delivery is asynchronous
 }

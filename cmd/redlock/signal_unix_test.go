@@ -12,7 +12,6 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// Signals reach the whole group: here a process that the command started, and the command.
 func TestSignals_ForwardedToGroup(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
@@ -31,7 +30,7 @@ func TestSignals_ForwardedToGroup(t *testing.T) {
 	start(t, nodes, "run", "job", "--", "sh", "-c", "kill -INT $PPID; sleep 20").expect(130, 0, "")
 }
 
-// A shell ends its script when what it ran was ended by INT, not when that has only exited with 130.
+// A shell aborts its script if a child dies of SIGINT, but not if it exits with 130.
 func TestSignals_RaisedOnExit(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
@@ -49,7 +48,7 @@ func TestSignals_RaisedOnExit(t *testing.T) {
 	}
 }
 
-// What nohup(1) had ignored stays ignored.
+// A signal ignored at startup, as under nohup(1), stays ignored.
 func TestSignals_StayIgnored(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 1))
@@ -57,11 +56,12 @@ func TestSignals_StayIgnored(t *testing.T) {
 	r := start(t, nodes, "run", "job", "--", "sh", "-c", inner)
 	r.expect(129, 0, "")
 
-	r = start(t, nodes, "run", "outer", "--", "sh", "-c", `trap '' HUP; exec "$0" run --node "$1" job -- sh -c '`+inner+`'`, program(redlockName), nodes[0])
+	r = start(t, nodes, "run", "outer", "--", "sh", "-c", `trap '' HUP; exec "$0" run --node "$1" job -- sh -c '`+inner+`'`,
+		program(redlockName), nodes[0])
 	r.expect(4, 0, "")
 }
 
-// A command that nobody reads from any more is not redlock's end: the lock is released, the code passed on.
+// A closed stderr prevents neither the release nor the exit code.
 func TestSignals_SurvivesClosedPipe(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)

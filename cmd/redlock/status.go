@@ -71,7 +71,7 @@ func (o *statusOptions) run(ctx context.Context, out io.Writer, names []string) 
 	return err
 }
 
-// lockStatus is a lockStatus of one kind, and its status.
+// lockStatus is the status of one kind of lock under a name.
 type lockStatus struct {
 	kind   string
 	handle interface {
@@ -81,9 +81,8 @@ type lockStatus struct {
 	*redlock.Status
 }
 
-// inspectLocks returns all locks with that name that are in use, or the mutex if there are none. The name may also be that
-// of a group, as errors show it, with commas in it. If too few masters have answered, it returns both locks and an
-// error.
+// inspectLocks returns every kind of lock in use under name, or the free mutex if there is none. A name with commas is
+// also tried as a group. Without a quorum, it returns partial results along with the error.
 func inspectLocks(ctx context.Context, client *redlock.Client, name string) (found []lockStatus, err error) {
 	all := []lockStatus{
 		{kind: "mutex", handle: client.Mutex(name)},
@@ -105,12 +104,12 @@ func inspectLocks(ctx context.Context, client *redlock.Client, name string) (fou
 		}
 	}
 	if len(found) == 0 {
-		found = all[:1] // it is free, as the others are
+		found = all[:1] // the mutex stands for all kinds
 	}
 	return found, err
 }
 
-// showLocks shows the locks with these names. If there was an outage, it returns the last error.
+// showLocks prints the named locks. During an outage, it prints partial results and returns the last error.
 func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *redlock.Client, names []string) error {
 	var all []lockStatus
 	var outage error
@@ -144,14 +143,15 @@ func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
 			rows = append(rows, append(first, "-", "-", "-", "-", waiting))
 		}
 		for _, h := range l.Holders {
-			rows = append(rows, append(first, formatHolder(h), fmt.Sprintf("%d/%d", h.Nodes, len(l.Nodes)), formatAge(h.Since), formatTTL(h.TTL), waiting))
+			rows = append(rows, append(first,
+				formatHolder(h), fmt.Sprintf("%d/%d", h.Nodes, len(l.Nodes)), formatAge(h.Since), formatTTL(h.TTL), waiting))
 			first, waiting = []string{"", "", ""}, ""
 		}
 	}
 	return writeTable(out, rows)
 }
 
-// showNodes shows the state of the masters.
+// showNodes prints the health of each master.
 func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *redlock.Client) error {
 	all, err := client.Health(ctx)
 	err = lockError(err, exitNotAcquired)
@@ -167,7 +167,10 @@ func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *re
 			rows = append(rows, []string{h.Node, formatVoting(h)})
 			continue
 		}
-		rows = append(rows, []string{h.Node, formatVoting(h), cmp.Or(h.Role, "-"), cmp.Or(h.Version, "-"), formatDuration(h.Latency), fmt.Sprintf("%+.1fms", float64(h.Skew)/1e6)})
+		rows = append(rows, []string{
+			h.Node, formatVoting(h), cmp.Or(h.Role, "-"), cmp.Or(h.Version, "-"),
+			formatDuration(h.Latency), fmt.Sprintf("%+.1fms", float64(h.Skew)/1e6),
+		})
 	}
 	return errors.Join(writeTable(out, rows), err)
 }

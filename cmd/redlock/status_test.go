@@ -26,7 +26,8 @@ func TestStatus_ShowsLocks(t *testing.T) {
 	if err := json.Unmarshal([]byte(expectOutput(t, 0, "", "status", "--json", "job")), &locks); err != nil {
 		t.Fatal(err)
 	}
-	if l := locks[0]; l.Name != "job" || l.Token == 0 || len(l.Holders) != 1 || len(l.Nodes) != 3 || l.Nodes[2].Holders[0] != l.Holders[0].ID ||
+	if l := locks[0]; l.Name != "job" || l.Token == 0 || len(l.Holders) != 1 || len(l.Nodes) != 3 ||
+		l.Nodes[2].Holders[0] != l.Holders[0].ID ||
 		*l.Holders[0].TTL > 60 || l.Holders[0].Since.After(time.Now()) {
 		t.Errorf("%+v", locks)
 	}
@@ -39,7 +40,7 @@ func TestStatus_ShowsLocks(t *testing.T) {
 
 func TestStatus_ShowsMasters(t *testing.T) {
 	servers, client := startMasters(t)
-	mustAcquire(t, client.Mutex("job")) // from then on they are not new
+	mustAcquire(t, client.Mutex("job")) // initializes the restart records
 	expectOutput(t, 0, `(?s)MASTER .*127.0.0.1:\d+ yes master \d+\.[0-9.]+ [0-9.µm]+s [-+][0-9.]+ms\n.*127`, "status")
 	servers[1].Kill()
 	expectOutput(t, 0, regexp.QuoteMeta(servers[1].Addr)+` no: .*connection refused`, "status")
@@ -54,7 +55,7 @@ func TestStatus_ShowsMasters(t *testing.T) {
 	expectOutput(t, exitNoQuorum, `no quorum`, "status")
 }
 
-// Masters that have restarted do not vote for a while, also if nobody has asked them since. Who looks must find what run will.
+// Status and doctor agree with run about a quarantine, even if no client has contacted the master since its restart.
 func TestStatus_ShowsQuarantine(t *testing.T) {
 	servers, client := startMasters(t)
 	mustAcquire(t, client.Mutex("job", redlock.WithTTL(time.Hour))) // a long lock does not prolong the quarantine
@@ -71,12 +72,13 @@ func TestStatus_ShowsQuarantine(t *testing.T) {
 	expectOutput(t, exitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
 	expectOutput(t, exitFailures, `too few masters vote`, "doctor")
 	expectOutput(t, exitNoQuorum, `does not vote for another`, "run", "--wait", "0", "job", "--", "true")
-	expectOutput(t, exitFailures, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`, "doctor", "--wait", "100ms")
+	expectOutput(t, exitFailures, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`,
+		"doctor", "--wait", "100ms")
 	restart()
 	expectOutput(t, 0, `All 3 masters vote`, "doctor", "--wait", "30s", "--max-ttl", "5s")
 }
 
-// The name of a group stands in errors with commas in it. Whoever copies that finds the lock.
+// A comma-separated group name copied from an error message identifies the lock.
 func TestStatus_AcceptsGroupName(t *testing.T) {
 	servers, client := startMasters(t)
 	mustAcquire(t, client.Group([]string{"orders", "invoices"}))

@@ -11,26 +11,25 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// watchdog makes sure that the command does not outlive the lease (I4).
+// watchdog keeps the command from outliving the lease (I4).
 //
-// It polls, for two reasons: an extension moves the end of the lease at any time, and timers stand still while the
-// machine is suspended. Validity takes both into account.
+// It polls [redlock.Lease.Validity] because renewal moves the deadline, and timers stop while the machine is suspended.
 type watchdog struct {
 	lease    *redlock.Lease
 	child    *child
 	policy   stopPolicy
 	acquired time.Time
 
-	signaled bool      // the command got a termination signal
-	termSent time.Time // when TERM was sent; zero: not yet
-	cause    error     // why the command had to end, or may not have been alone
+	signaled bool      // a termination signal was forwarded
+	termSent time.Time // when the watchdog sent SIGTERM; zero: not yet
+	cause    error     // why the command was stopped, or may have run without the lock
 }
 
-// leftoverPollInterval is how often the guard checks whether leftover processes have exited.
+// leftoverPollInterval is how often the watchdog checks whether leftover processes have exited.
 const leftoverPollInterval = 20 * time.Millisecond
 
-// wait passes signals on until the command has ended and its leftover processes have had their grace period. It writes
-// nothing to stderr, as that could block while the lease runs out.
+// wait forwards signals until the command has exited and its leftover processes have had their grace period. It never
+// writes to stderr, which could block while the lease expires.
 func (w *watchdog) wait(signals <-chan os.Signal) exitStatus {
 	status := w.waitForCommand(signals)
 	if (w.signaled || status.signal != 0) && w.termSent.IsZero() {
@@ -38,7 +37,7 @@ func (w *watchdog) wait(signals <-chan os.Signal) exitStatus {
 		w.child.signalOtherGroups(syscall.SIGTERM)
 	}
 	w.waitForLeftovers(signals)
-	if w.lease.Validity() == 0 { // the lease has ended first, so the command may not have been alone
+	if w.lease.Validity() == 0 { // the command may have overlapped with another holder
 		w.recordCause()
 	}
 	return status
@@ -84,7 +83,7 @@ func (w *watchdog) waitForLeftovers(signals <-chan os.Signal) {
 	}
 }
 
-// enforcePolicy does what is due now. It may repeat a step: KILL is sent until the command is gone.
+// enforcePolicy performs the action that is due. SIGKILL is repeated on every call.
 func (w *watchdog) enforcePolicy() {
 	sinceTerm := time.Duration(-1)
 	if !w.termSent.IsZero() {
@@ -103,12 +102,12 @@ func (w *watchdog) enforcePolicy() {
 	}
 }
 
-// recordCause notes why the command has to end, unless there is a reason already.
+// recordCause records why the command must stop. The first cause wins.
 func (w *watchdog) recordCause() {
 	switch {
 	case w.cause != nil:
 	case w.lease.Validity() == 0:
-		<-w.lease.Context().Done() // it ends at the same time, or a moment later
+		<-w.lease.Context().Done() // cancellation may lag slightly behind expiry
 		w.cause = context.Cause(w.lease.Context())
 	case w.policy.termAfter > 0 && time.Since(w.acquired) >= w.policy.termAfter:
 		w.cause = fmt.Errorf("hold %q: the maximum hold was reached, so the command was ended", w.lease.Name())

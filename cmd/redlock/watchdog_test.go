@@ -13,15 +13,15 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// I4, CLI-01: a command that ignores TERM is killed while the lease lasts: before another could hold the lock, that is before
-// the TTL of the last extension that the nodes saw has passed. A machine that is busy may be too late for that, so only
-// make soak demands it.
+// I4, CLI-01: a command that ignores SIGTERM is killed before the last renewal expires on the masters. A busy machine
+// may miss that deadline, so only make soak enforces it.
 func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	t.Parallel()
 	const ttl, killAfter = 4 * time.Second, time.Second
 	servers := redistest.Start(t, 3)
 	path, _ := tempPath(t, "stamps")
-	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", killAfter.String(), "job", "--", program(stampName), path)
+	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", killAfter.String(),
+		"job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	end := freezeAfterExtension(t, servers, ttl)
 	r.expect(exitLeaseLost, 1, "the lease was not extended in time, so the command was ended")
@@ -39,8 +39,7 @@ func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	expectNoWrites(t, path)
 }
 
-// freezeAfterExtension freezes the servers soon after an extension, and returns when the lock will be free if that
-// was the last.
+// freezeAfterExtension freezes the servers just after a renewal, and returns when the lock expires.
 func freezeAfterExtension(t *testing.T, servers []*redistest.Server, ttl time.Duration) time.Time {
 	t.Helper()
 	for give := time.Now().Add(30 * time.Second); time.Now().Before(give); time.Sleep(5 * time.Millisecond) {
@@ -67,7 +66,7 @@ func freezeAfterExtension(t *testing.T, servers []*redistest.Server, ttl time.Du
 	return time.Time{}
 }
 
-// readStamps returns the last time in a file of readStamps, and when TERM came.
+// readStamps returns the last timestamp in a file, and the time of SIGTERM.
 func readStamps(t *testing.T, path string) (last, term time.Time) {
 	t.Helper()
 	content, err := os.ReadFile(path)
@@ -88,7 +87,6 @@ func readStamps(t *testing.T, path string) (last, term time.Time) {
 	return last, term
 }
 
-// An outage that ends before the lease is at risk does the command no harm.
 func TestWatchdog_ToleratesShortOutage(t *testing.T) {
 	t.Parallel()
 	const ttl = 10 * time.Second
@@ -103,7 +101,7 @@ func TestWatchdog_ToleratesShortOutage(t *testing.T) {
 	for _, s := range servers {
 		s.Thaw()
 	}
-	for _, s := range servers { // else the release may find one that was not reached again yet
+	for _, s := range servers { // otherwise the release could race with a reconnect
 		redistest.Eventually(t, "the lease is extended on "+s.Addr, func() bool {
 			left, err := s.DB.PTTL(t.Context(), "lock:job").Result()
 			return err == nil && left > ttl/2
@@ -114,7 +112,6 @@ func TestWatchdog_ToleratesShortOutage(t *testing.T) {
 	awaitFree(t, servers, "job")
 }
 
-// A loss that the nodes prove ends the command at once.
 func TestWatchdog_KillsOnLeaseLoss(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -130,7 +127,7 @@ func TestWatchdog_KillsOnLeaseLoss(t *testing.T) {
 	expectNoWrites(t, path)
 }
 
-// A redlock that was stopped past its lease tells so, whether its command still runs or has ended in that time.
+// The expiry is reported whether or not the command exited during the pause.
 func TestWatchdog_ReportsExpiryAfterPause(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 3))
@@ -195,7 +192,6 @@ func TestRun_ForwardsSignalsToLeftoverProcesses(t *testing.T) {
 	r.expect(0, 0, "")
 }
 
-// What the command leaves running in its group is gone when the lock is free, and redlock says so.
 func TestRun_KillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)

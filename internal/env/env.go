@@ -1,5 +1,5 @@
-// Package env reads the settings that services and the command redlock get from the environment. Both use the same
-// code, so they mean the same lock.
+// Package env reads client settings from the environment. The library and the redlock command share it, so that the
+// same variables always select the same locks.
 package env
 
 import (
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Settings are what the environment can set. A zero value means that it is not set.
+// Settings holds the values of the REDLOCK_* variables. A zero field is unset.
 type Settings struct {
 	URLs           []string // of the masters
 	User, Password string   // for masters whose URL has no password
@@ -21,12 +21,14 @@ type Settings struct {
 	NodeTimeout    time.Duration
 	RestartGuard   Switch
 
-	Name        func(variable string) string // returns the flag that is used instead of a variable, or the variable itself; nil: there are no flags
-	urlsFromEnv bool                         // the URLs come from the variable
-	hasEmptyURL bool                         // the variable has an empty entry
+	// Name returns the flag that overrides a variable, or else the variable itself. It is nil if there are no flags.
+	Name func(variable string) string
+
+	urlsFromEnv bool // URLs was read from REDLOCK_NODES
+	hasEmptyURL bool // REDLOCK_NODES has an empty entry
 }
 
-// The variables that others need to know by name.
+// Names of environment variables.
 const (
 	Nodes        = "REDLOCK_NODES"
 	Password     = "REDLOCK_PASSWORD"
@@ -58,8 +60,8 @@ func (s *Settings) variables() []variable {
 	}
 }
 
-// Read takes the settings from the environment, unless a flag has set them. It removes white space around a value, as
-// files and secrets end with a line feed. An empty value counts as none. Read fails for a value that cannot be right.
+// Read loads each setting that no flag overrides from the environment. It trims white space, because files and secrets
+// often end in a newline, and treats empty values as unset. It returns an error for a quoted or malformed value.
 func (s *Settings) Read() error {
 	for _, v := range s.variables() {
 		text := strings.TrimSpace(os.Getenv(v.name))
@@ -90,7 +92,7 @@ func (s *Settings) Read() error {
 	return nil
 }
 
-// sourceName returns what a person has to change: a variable, or the flag that is used instead.
+// sourceName returns the name of the flag that overrides variable, or else variable itself.
 func (s *Settings) sourceName(variable string) string {
 	if s.Name == nil {
 		return variable

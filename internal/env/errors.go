@@ -10,7 +10,8 @@ import (
 	"unicode"
 )
 
-// The errors of net/url and go-redis quote their input, which may contain a password. This file finds the cause anew.
+// Errors from net/url and go-redis quote their input, which may contain a password. The functions in this file diagnose
+// a malformed address without quoting it.
 
 var (
 	errUserinfo   = errors.New("percent-encode special characters in the user and password")

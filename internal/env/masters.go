@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// Master says how to connect to one master. Exactly one of its options is set.
+// Master holds the connection options of one master. Exactly one of Server, Sentinel and Cluster is set.
 type Master struct {
 	Server   *redis.Options
 	Sentinel *redis.FailoverOptions
@@ -21,8 +21,8 @@ type Master struct {
 	lacksHost bool
 }
 
-// Masters returns how to connect to each master. It fails for a malformed address, which it never shows, and for
-// certificates that cannot be used.
+// Masters parses s.URLs and applies the shared credentials and certificates. It returns an error for unusable
+// certificates or a malformed address, which it never quotes.
 func (s *Settings) Masters() ([]Master, error) {
 	tlsFiles, err := s.loadTLSConfig()
 	if err != nil {
@@ -41,7 +41,8 @@ func (s *Settings) Masters() ([]Master, error) {
 		user, password, config := m.credentials()
 		switch {
 		case tlsFiles != nil && config == nil:
-			return nil, fmt.Errorf("you have set TLS certificates, but the URL of master %d of %d is not for TLS: begin it with rediss://", i+1, len(s.URLs))
+			return nil, fmt.Errorf("you have set TLS certificates, "+
+				"but the URL of master %d of %d is not for TLS: begin it with rediss://", i+1, len(s.URLs))
 		case tlsFiles != nil:
 			config.RootCAs, config.GetClientCertificate = tlsFiles.RootCAs, tlsFiles.GetClientCertificate
 		}
@@ -100,7 +101,7 @@ func (m Master) NewClient(timeout time.Duration) redis.UniversalClient {
 	}
 }
 
-// loadTLSConfig returns the TLS settings from the files, or nil if there are no files.
+// loadTLSConfig loads the certificate files. It returns nil if none is configured.
 func (s *Settings) loadTLSConfig() (*tls.Config, error) {
 	if s.CA+s.Cert+s.Key == "" {
 		return nil, nil
@@ -117,13 +118,15 @@ func (s *Settings) loadTLSConfig() (*tls.Config, error) {
 		}
 	}
 	if s.Cert+s.Key != "" {
-		cert, key := cmp.Or(s.Cert, s.Key), cmp.Or(s.Key, s.Cert)                              // one file may hold both
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // read for each connection, as certificates are renewed
+		cert, key := cmp.Or(s.Cert, s.Key), cmp.Or(s.Key, s.Cert) // one file may hold both
+		// Reload the files for each connection, to pick up rotated certificates.
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			pair, err := tls.LoadX509KeyPair(cert, key)
 			return &pair, err
 		}
 		if _, err := c.GetClientCertificate(nil); err != nil {
-			return nil, fmt.Errorf("cannot use %s (%s) and %s (%s): %w", s.sourceName(tlsCert), cert, s.sourceName(tlsKey), key, err)
+			return nil, fmt.Errorf("cannot use %s (%s) and %s (%s): %w",
+				s.sourceName(tlsCert), cert, s.sourceName(tlsKey), key, err)
 		}
 	}
 	return c, nil

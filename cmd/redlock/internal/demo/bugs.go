@@ -7,16 +7,16 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// bug is a mistake that is built into every client, to show that the demo would notice it. It uses only the
-// interfaces for masters and clocks, so the library needs no code for it.
+// bug is a defect injected into every client to show that the demo detects it. Bugs wrap the node and clock interfaces,
+// so the library needs no support for them.
 type bug struct {
 	description string
 	clock       drift.Clock
-	rewrite     func(op *node.Op, v *node.Vote) // changes the answers of masters; nil: does not change them
+	rewrite     func(op *node.Op, v *node.Vote) // alters the masters' replies; may be nil
 }
 
-// bugs are the values of the flag --break. The masters use the wall clock, which also counts while the machine is
-// suspended. So an honest client needs drift.System, which does the same.
+// bugs maps the values of --break to their defects. Correct clients use [drift.System], which like the masters' wall
+// clock keeps counting while the machine is suspended.
 var bugs = map[string]bug{
 	"":       {clock: drift.System{}},
 	"quorum": {"clients count refusals as grants, so a minority is enough", drift.System{}, grantIfHeld},
@@ -24,46 +24,46 @@ var bugs = map[string]bug{
 	"token":  {"all masters return the same number, so all tokens are the same", drift.System{}, fixToken},
 }
 
-// grantIfHeld turns a refusal into a grantIfHeld if somebody else holds the lock.
+// grantIfHeld turns a refusal due to contention into a grant.
 func grantIfHeld(op *node.Op, v *node.Vote) {
 	if (op.Kind == node.Acquire || op.Kind == node.Raise) && v.Reason == node.Held {
 		*v = node.Vote{Verdict: node.Granted, Number: op.Floor}
 	}
 }
 
-// fixToken makes all masters return the same number for the token.
+// fixToken makes every grant carry the same fencing token.
 func fixToken(op *node.Op, v *node.Vote) {
 	if op.Kind == node.Acquire && v.Verdict == node.Granted {
 		v.Number = 1
 	}
 }
 
-// slowClock counts two seconds when five have passed. So a client relies on a lease for two and a half times its TTL.
+// slowClock runs at 40% speed, so a client trusts a lease for 2.5 times its TTL.
 type slowClock struct{ drift.System }
 
 // Since returns less time than has passed since start.
 func (c slowClock) Since(start drift.Instant) time.Duration { return c.System.Since(start) * 2 / 5 }
 
-// rewritingNode is a master whose answers are changed on the way back.
+// rewritingNode alters the replies of a node.
 type rewritingNode struct {
 	node.Node
 	rewrite func(op *node.Op, v *node.Vote)
 }
 
-// Put sends a new call to the master, so that its answer can be changed.
+// Put sends a copy of c in order to intercept the reply.
 func (n rewritingNode) Put(c *node.Call) {
 	if c.Send() {
 		n.Node.Put(&node.Call{Op: c.Op, Node: c.Node, To: replyRewriter{c, n.rewrite}})
 	}
 }
 
-// replyRewriter passes the changed answer on to the original call.
+// replyRewriter delivers an altered reply to the original call.
 type replyRewriter struct {
 	call    *node.Call
 	rewrite func(op *node.Op, v *node.Vote)
 }
 
-// Reply answers the original call.
+// Reply completes the original call.
 func (r replyRewriter) Reply(c *node.Call) {
 	v, _ := c.Vote()
 	if v.Fate == node.Unsent {

@@ -1,6 +1,5 @@
-// Package demo is the command `redlock demo`. Workers share a few locks and write to a store behind a fencing guard,
-// while one master after the other fails. A ledger checks whether the locks held, by the times at which the workers
-// really worked.
+// Package demo implements redlock demo. Workers compete for locks and write to a fenced store while the masters fail
+// one at a time. A ledger verifies mutual exclusion from the times at which the workers actually ran.
 package demo
 
 import (
@@ -19,7 +18,7 @@ import (
 
 const (
 	workers = 12
-	ttl     = 600 * time.Millisecond // short, so that much happens
+	ttl     = 600 * time.Millisecond // short, so that leases expire and renew often
 )
 
 const long = `Watch twelve workers share three locks and write to a store with a fencing guard.
@@ -30,10 +29,9 @@ The command fails if two workers held the same lock at the same time, if a token
 not greater than all earlier ones, or if the store accepted a late write or refused a
 good one.`
 
-// lockNames are the locks that the workers share.
 var lockNames = []string{"orders", "invoices", "reports"}
 
-// Command returns the command `redlock demo`.
+// Command returns the demo subcommand.
 func Command() *cobra.Command {
 	var duration time.Duration
 	var bugName string
@@ -55,7 +53,7 @@ func Command() *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt) // the summary is printed all the same
+			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt) // Ctrl-C still prints the summary
 			defer stop()
 			return run(ctx, cmd.OutOrStdout(), duration, bugName)
 		},
@@ -65,13 +63,13 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-// run lets workers work and masters fail until the time is over, ctx ends or a lock has failed. In the last case it
-// returns an error.
+// run runs the demo until duration elapses, ctx is done or a safety violation occurs, and returns the verdict.
 func run(ctx context.Context, out io.Writer, duration time.Duration, bugName string) error {
 	ctx, cancel := context.WithTimeout(ctx, duration)
 	defer cancel()
 	l, s, masters := newLedger(out), &store{rows: map[string]hold{}}, newMasters()
-	l.logf("%d workers share the locks %s, on %d masters in memory, for %v", workers, strings.Join(lockNames, ", "), len(masters), duration)
+	l.logf("%d workers share the locks %s, on %d masters in memory, for %v",
+		workers, strings.Join(lockNames, ", "), len(masters), duration)
 	if bugName != "" {
 		l.logf("built-in mistake: %s", bugs[bugName].description)
 	}
@@ -94,7 +92,7 @@ func run(ctx context.Context, out io.Writer, duration time.Duration, bugName str
 	return verdict(l.tally(), bugName)
 }
 
-// verdict returns nil if the locks held, and there were any.
+// verdict returns nil if leases were granted without a violation and no bug was injected.
 func verdict(t tally, bugName string) error {
 	failed := t.violations() > 0
 	switch {
@@ -111,7 +109,7 @@ func verdict(t tally, bugName string) error {
 	}
 }
 
-// sleep waits for d. It returns false if ctx ended first.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

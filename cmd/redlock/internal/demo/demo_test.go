@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// simulate is a run in a time of its own: the processor is never too slow for it.
+// simulate runs the demo in virtual time, independent of the machine's speed.
 func simulate(t *testing.T, duration time.Duration, bugName string) (output string, err error) {
 	t.Helper()
 	var out bytes.Buffer

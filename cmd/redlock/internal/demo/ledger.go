@@ -10,12 +10,12 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// maxPrintedViolations is how many failures of each kind are printed. All of them are counted.
+// maxPrintedViolations limits the output per kind of violation. All violations are counted.
 const maxPrintedViolations = 3
 
-// hold is what a worker did under one lease. A worker first reads the time, and then checks that its lease is still
-// valid. So the lease was valid at that time, even if the worker was paused in between. Therefore two holds of one name
-// that overlap prove that the lock has failed, and a slow machine cannot cause this.
+// hold is the interval in which a worker ran under one lease. The worker reads the clock before checking the lease, so
+// the lease was valid at each recorded time despite any pause. Overlapping holds of one name therefore prove a
+// violation of mutual exclusion, however slow the machine.
 type hold struct {
 	name   string
 	worker string
@@ -32,7 +32,7 @@ type tally struct {
 	faults, survived  int // survived: locks were granted meanwhile
 	staleRefused      int // late writes that the store refused
 
-	// The ways in which a lock can fail its users.
+	// Safety violations.
 	staleAccepted int // the store accepted a write after the next holder had written
 	validRefused  int // the store refused a write although the lease was valid
 	outOfOrder    int // a token was not greater than an earlier one
@@ -41,15 +41,14 @@ type tally struct {
 
 func (t tally) violations() int { return t.staleAccepted + t.validRefused + t.outOfOrder + t.overlaps }
 
-// ledger records who worked when, prints what happens, and finds out whether the locks held. It is safe for concurrent
-// use.
+// ledger records holds and writes, checks them for violations, and prints events. It is safe for concurrent use.
 type ledger struct {
 	start time.Time
 
 	mu      sync.Mutex
 	out     io.Writer
-	holders map[string]string // worker, by name of the lock
-	holds   map[string][]hold // holds that have ended, by name of the lock
+	holders map[string]string // current worker by lock name
+	holds   map[string][]hold // finished holds by lock name
 	count   tally
 }
 
@@ -57,22 +56,22 @@ func newLedger(out io.Writer) *ledger {
 	return &ledger{start: time.Now(), out: out, holders: map[string]string{}, holds: map[string][]hold{}}
 }
 
-// now is the time since the start, by the monotonic clock.
+// now returns the monotonic time since the start.
 func (l *ledger) now() time.Duration { return time.Since(l.start) }
 
-// logf prints a line.
+// logf prints a timestamped line.
 func (l *ledger) logf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.logfLocked(format, args...)
 }
 
-// logfLocked is say for callers that hold mu.
+// logfLocked is logf for callers that hold l.mu.
 func (l *ledger) logfLocked(format string, args ...any) {
 	fmt.Fprintf(l.out, "%5.1fs  %s\n", l.now().Seconds(), fmt.Sprintf(format, args...))
 }
 
-// recordViolation counts and prints a proof that the lock has failed.
+// recordViolation increments count and prints the evidence. The caller must hold l.mu.
 func (l *ledger) recordViolation(count *int, format string, args ...any) {
 	*count++
 	if *count <= maxPrintedViolations {
@@ -80,7 +79,6 @@ func (l *ledger) recordViolation(count *int, format string, args ...any) {
 	}
 }
 
-// beginHold records that a worker has begun.
 func (l *ledger) beginHold(h hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,7 +86,7 @@ func (l *ledger) beginHold(h hold) {
 	l.holders[h.name] = h.worker
 }
 
-// endHold records that a worker has ended. It compares the hold with all others of the name, until it finds a failure.
+// endHold compares h with every finished hold of the same lock, and records at most one violation.
 func (l *ledger) endHold(h hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,25 +103,28 @@ func (l *ledger) endHold(h hold) {
 		}
 		switch {
 		case b.first < a.last: // they may touch, as a coarse clock may return the same time twice
-			l.recordViolation(&l.count.overlaps, "%s: %v worked until %.6fs, but %v from %.6fs", h.name, a, a.last.Seconds(), b, b.first.Seconds())
+			l.recordViolation(&l.count.overlaps, "%s: %v worked until %.6fs, but %v from %.6fs",
+				h.name, a, a.last.Seconds(), b, b.first.Seconds())
 			return
 		case b.token <= a.token:
-			l.recordViolation(&l.count.outOfOrder, "%s: the token of %v is not greater than that of %v before it", h.name, b, a)
+			l.recordViolation(&l.count.outOfOrder, "%s: the token of %v is not greater than that of %v before it",
+				h.name, b, a)
 			return
 		}
 	}
 }
 
-// recordAccepted checks a write that the store has recordAccepted. before is the write that it has replaced.
+// recordAccepted records a violation if h is older than the write that it replaced.
 func (l *ledger) recordAccepted(h, before hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h.last < before.first {
-		l.recordViolation(&l.count.staleAccepted, "%s: the store accepted a late write of %v after %v had written", h.name, h, before)
+		l.recordViolation(&l.count.staleAccepted, "%s: the store accepted a late write of %v after %v had written",
+			h.name, h, before)
 	}
 }
 
-// recordRefused checks a write that the store has recordRefused. valid says whether the writer's lease was still valid after that.
+// recordRefused records a rejected write, which is a violation if the writer's lease was still valid afterward.
 func (l *ledger) recordRefused(h hold, valid bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,7 +135,7 @@ func (l *ledger) recordRefused(h hold, valid bool) {
 	l.count.staleRefused++
 }
 
-// recordFault records that a fault is over.
+// recordFault counts a completed fault, which was survived if leases were granted during it.
 func (l *ledger) recordFault(yes bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -150,7 +151,7 @@ func (l *ledger) tally() tally {
 	return l.count
 }
 
-// printProgress prints who is working.
+// printProgress prints the current holders and running totals.
 func (l *ledger) printProgress() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -165,7 +166,6 @@ func (l *ledger) printProgress() {
 	l.logfLocked("%s%d leases, %d overlaps", line.String(), l.count.leases, l.count.overlaps)
 }
 
-// printSummary prints the result of the run.
 func (l *ledger) printSummary() {
 	t := l.tally()
 	fmt.Fprintf(l.out, `
@@ -178,5 +178,6 @@ after %v
   good writes refused    %d
   tokens out of order    %d
   overlaps               %d
-`, l.now().Round(time.Second/10), t.leases, t.handOvers, t.survived, t.faults, t.staleRefused, t.staleAccepted, t.validRefused, t.outOfOrder, t.overlaps)
+`, l.now().Round(time.Second/10), t.leases, t.handOvers, t.survived, t.faults,
+		t.staleRefused, t.staleAccepted, t.validRefused, t.outOfOrder, t.overlaps)
 }

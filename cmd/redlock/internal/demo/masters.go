@@ -12,21 +12,23 @@ import (
 
 const (
 	nodeTimeout   = ttl / 6
-	slowRoundTrip = nodeTimeout / 2 // of a round trip to a slowed master
+	slowRoundTrip = nodeTimeout / 2
 
-	// There is more than a TTL between two faults. So locks that the first master has missed have ended or were extended
-	// before the next master fails.
+	// Faults are more than a TTL apart, so that locks one master missed expire or are renewed before the next fails.
 	faultDuration = ttl + ttl/2
 	faultGap      = ttl + ttl/5
 )
 
-// faults are what happens to the masters, in turn.
+// faults are injected in rotation.
 var faults = []struct {
 	state, effect string
 	inject, heal  func(m *memnode.Master)
 }{
 	{"stopped", "it refuses connections, but keeps its data", (*memnode.Master).Stop, (*memnode.Master).Start},
-	{"slowed", fmt.Sprintf("a round trip takes %v", slowRoundTrip), func(m *memnode.Master) { m.Delay(slowRoundTrip) }, func(m *memnode.Master) { m.Delay(0) }},
+	{
+		"slowed", fmt.Sprintf("a round trip takes %v", slowRoundTrip),
+		func(m *memnode.Master) { m.Delay(slowRoundTrip) }, func(m *memnode.Master) { m.Delay(0) },
+	},
 	{"frozen", "it answers nothing, and executes everything later", (*memnode.Master).Freeze, (*memnode.Master).Thaw},
 	{"wiped", "it restarts empty, and does not vote for a while", restartEmpty, func(*memnode.Master) {}},
 }
@@ -45,7 +47,7 @@ func newMasters() []*memnode.Master {
 	return masters
 }
 
-// connect returns a client with its own connections, as every process has.
+// connect returns a client with its own connections, like a separate process.
 func connect(masters []*memnode.Master, b bug) (*redlock.Client, error) {
 	nodes := make([]node.Node, len(masters))
 	for i, m := range masters {
@@ -62,7 +64,7 @@ func connect(masters []*memnode.Master, b bug) (*redlock.Client, error) {
 	)
 }
 
-// injectFaults makes one master after the other fail, until ctx ends.
+// injectFaults makes one master fail at a time until ctx is done.
 func injectFaults(ctx context.Context, masters []*memnode.Master, l *ledger) {
 	for i := 0; sleep(ctx, faultGap); i++ {
 		fault, victim := faults[i%len(faults)], i%len(masters)

@@ -7,14 +7,14 @@ import (
 	"github.com/redquorum/locks/fencing"
 )
 
-// store is the storage that the workers write to. It has one row for each lock, and a fencing guard.
+// store is a fenced resource with one row per lock.
 type store struct {
-	mu    sync.Mutex // protects both the check and the write, so no newer writer can come between the two
+	mu    sync.Mutex // makes the token check and the write atomic
 	guard fencing.MemoryGuard
 	rows  map[string]hold
 }
 
-// put writes h, and returns what it has replaced. If a higher token was seen, it returns an error.
+// put writes h and returns the previous row. It fails if a higher token has been seen.
 func (s *store) put(h hold) (before hold, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,31 +8,31 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// worker acquires one lock after the other, and writes to the store.
+// worker repeatedly acquires a random lock and writes to the store.
 type worker struct {
 	name   string
-	pauses bool // it is paused at the end of every lease
+	pauses bool // simulates a process pause after every job
 	client *redlock.Client
 	store  *store
 	ledger *ledger
 }
 
-// run runs until ctx ends.
+// run runs jobs until ctx is done.
 func (w *worker) run(ctx context.Context) {
-	defer func() { _ = w.client.Close() }() // locks that it cannot release expire
+	defer func() { _ = w.client.Close() }() // unreleased locks expire
 	for sleep(ctx, rand.N(200*time.Millisecond)) {
 		w.runJob(ctx, lockNames[rand.N(len(lockNames))])
 	}
 }
 
-// runJob acquires a lock, works and releases it.
+// runJob acquires a lock, writes to the store while the job and the lease last, and releases the lock.
 func (w *worker) runJob(ctx context.Context, name string) {
 	job, extends := w.nextJob()
 	lease, err := w.client.Mutex(name, redlock.WithAutoExtend(extends)).Acquire(ctx)
 	if err != nil {
 		return // try another lock
 	}
-	defer func() { _ = lease.Release(ctx) }() // if this fails, the lock ends with its TTL
+	defer func() { _ = lease.Release(ctx) }() // on failure, the lock expires
 	h := hold{name: name, worker: w.name, token: lease.Token(), first: w.ledger.now()}
 	if lease.Validity() == 0 {
 		return // the lease has already ended
@@ -52,7 +52,7 @@ func (w *worker) runJob(ctx context.Context, name string) {
 	}
 }
 
-// nextJob returns how long the next nextJob takes, and whether its lease extends itself.
+// nextJob picks the duration of a job and whether its lease is renewed.
 func (w *worker) nextJob() (duration time.Duration, extends bool) {
 	switch chance := rand.N(20); {
 	case chance > 1, w.pauses:
@@ -64,8 +64,8 @@ func (w *worker) nextJob() (duration time.Duration, extends bool) {
 	}
 }
 
-// writeAfterPause is what no lock can prevent. The worker has checked its lease and is about to write, but then it is paused.
-// When it wakes up, others have had the lock, and it writes all the same.
+// writeAfterPause simulates a process pause between the lease check and the write. No lock can prevent the resulting
+// stale write; only fencing rejects it.
 func (w *worker) writeAfterPause(ctx context.Context, h hold, lease *redlock.Lease) {
 	w.ledger.logf("%s is paused while it holds %s", w.name, h.name)
 	if !sleep(ctx, 2*ttl) {

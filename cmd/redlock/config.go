@@ -27,13 +27,17 @@ type clientConfig struct {
 func (c *clientConfig) registerFlags(cmd *cobra.Command) {
 	cmd.Long += environmentHelp
 	flags := cmd.Flags()
-	flags.StringArrayVar(&c.URLs, "node", nil, "`URL` of a master, or its host:port; repeat it for each master (default: $"+nodesVariable+", separated by commas or white space)")
-	flags.DurationVar(&c.NodeTimeout, "node-timeout", 0, "how long a master may take to answer (default: a tenth of the TTL, at most 500ms)")
-	flags.StringVar(&c.Prefix, "key-prefix", "lock", "prefix of the locks' keys, the same as in your services; \"\" for locks of other libraries")
-	flags.StringVar(&c.CA, "tls-ca", "", "`FILE` with the certificates to trust (default: the system's)")
-	flags.StringVar(&c.Cert, "tls-cert", "", "`FILE` with the client's certificate")
-	flags.StringVar(&c.Key, "tls-key", "", "`FILE` with the key of --tls-cert")
-	flags.Var(&c.RestartGuard, "restart-guard", "keep a restarted master from voting until its locks have ended (default: on with 3 masters or more)")
+	flags.StringArrayVar(&c.URLs, "node", nil,
+		"`URL` or host:port of a master; repeat for each (default: $"+nodesVariable+")")
+	flags.DurationVar(&c.NodeTimeout, "node-timeout", 0,
+		"timeout for a master's reply (default: a tenth of the TTL, at most 500ms)")
+	flags.StringVar(&c.Prefix, "key-prefix", "lock",
+		"Redis key prefix, shared by all clients; \"\" for locks of other libraries")
+	flags.StringVar(&c.CA, "tls-ca", "", "PEM `FILE` of trusted CA certificates (default: system roots)")
+	flags.StringVar(&c.Cert, "tls-cert", "", "PEM `FILE` of the client certificate")
+	flags.StringVar(&c.Key, "tls-key", "", "PEM `FILE` of the private key for --tls-cert")
+	flags.Var(&c.RestartGuard, "restart-guard",
+		"quarantine a restarted master until its locks expire (default: on with 3 or more masters)")
 	disableFileCompletion(cmd, "node", "restart-guard", "node-timeout", "key-prefix")
 	c.MaxTTL = time.Minute // unless the flag or the variable is set
 	c.Name = func(variable string) string {

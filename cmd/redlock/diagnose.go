@@ -23,8 +23,9 @@ const (
 )
 
 // minimalACL grants the permissions listed in docs/operations.md. A test checks that they suffice.
-const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +eval +evalsha +info +ping +select " +
-	"+publish +subscribe +unsubscribe +time +get +mget +set +del +exists +pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
+const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* " +
+	"+eval +evalsha +info +ping +select +publish +subscribe +unsubscribe +time +get +mget +set +del +exists " +
+	"+pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
 	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
 
 // aclForPrefix returns minimalACL adapted to a key prefix.
@@ -46,52 +47,97 @@ type finding struct {
 // nodeChecks are applied to each master in order, up to its first failure, which usually causes the later ones.
 var nodeChecks = []struct {
 	finding
-	of func(h redlock.NodeHealth) bool
+	matches func(h redlock.NodeHealth) bool
 }{
-	{finding{true, "is the same server as another master", "It would vote twice, so one server alone could grant a lock.", "Give each master once."}, func(h redlock.NodeHealth) bool {
-		return errorContains(h.Err, "same server")
-	}},
-	{finding{true, "is a replica", "It cannot take locks, and it may not know the latest ones of its master.", "Use masters that are independent of each other."}, func(h redlock.NodeHealth) bool {
-		return h.Role == "slave" || errorContains(h.Err, "READONLY")
-	}},
-	{finding{true, "is a shard of a Redis Cluster", "Each shard has its own keys, so two of them never vote on the same lock.", "Use independent masters. A whole cluster that is up can be one master: redis+cluster://host:port."}, func(h redlock.NodeHealth) bool {
+	{finding{
+		isFailure:   true,
+		problem:     "is the same server as another master",
+		consequence: "Counting its vote twice could let a single server grant a lock.",
+		advice:      "List each master once.",
+	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "same server") }},
+	{finding{
+		isFailure:   true,
+		problem:     "is a replica",
+		consequence: "It cannot grant locks, and it may lag behind its master.",
+		advice:      "Use independent masters.",
+	}, func(h redlock.NodeHealth) bool { return h.Role == "slave" || errorContains(h.Err, "READONLY") }},
+	{finding{
+		isFailure:   true,
+		problem:     "is a shard of a Redis Cluster",
+		consequence: "Shards own disjoint keys, so they cannot form a quorum for a lock.",
+		advice:      "Use independent masters, or a whole healthy cluster as one master: redis+cluster://host:port.",
+	}, func(h redlock.NodeHealth) bool {
 		return errors.Is(h.Err, redisnode.ErrShard) || errorContains(h.Err, "MOVED", "CLUSTERDOWN")
 	}},
-	{finding{true, "refuses the user or the password", "It cannot vote, and locks need a majority of the masters.", "Check both in the master's URL. Special characters must be percent-encoded."}, func(h redlock.NodeHealth) bool {
-		return errorContains(h.Err, "NOAUTH", "WRONGPASS")
-	}},
-	{finding{true, "does not give this user all rights that locks need", "Locks fail, or you wait for them longer than necessary.", "These rights are enough: " + minimalACL}, func(h redlock.NodeHealth) bool {
-		return errorContains(h.Err, "NOPERM", "no permissions")
-	}},
-	{finding{true, "gives no usable answer", "Locks need a majority of the masters, so now fewer of the others may fail.", "If the error does not help, check whether the master runs and can be reached from here."}, func(h redlock.NodeHealth) bool {
-		return h.Err != nil
-	}},
-	{finding{true, "may evict keys", "If Redis evicts a lock that is held, somebody else can get it.", "CONFIG SET maxmemory-policy noeviction, and set it in the configuration file too."}, mayEvict},
-	{finding{false, "does not say who it is", "So nobody notices if it has a second address, or has forgotten its locks.", "Allow +info, if the server has that command."}, func(h redlock.NodeHealth) bool {
-		return h.ID == "" && h.Version == ""
-	}},
-	{finding{false, "reports no run_id", "Its restarts cannot be detected, so the restart guard does not cover it.", "Make it persist every write, or keep it down for the longest TTL after a crash."}, func(h redlock.NodeHealth) bool {
-		return h.ID == "" && h.Version != ""
-	}},
-	{finding{false, "does not vote yet", "It has restarted or lost its data, so it may have forgotten locks.", "Restart no other master until redlock doctor --wait 3m succeeds. If it takes over twice --max-ttl, see Restarts in docs/operations.md."}, func(h redlock.NodeHealth) bool {
-		return h.Silent > 0
-	}},
-	{finding{false, "has a clock that differs from this machine's by a second or more", "If the masters lose their data, new fencing tokens could be lower than old ones.", "Run an NTP client on both."}, func(h redlock.NodeHealth) bool {
-		return h.Skew.Abs()-h.Latency/2 >= skewThreshold
-	}},
-	{finding{false, "takes 100ms or more to answer", "Locks can take that long, and a slightly slower answer counts as a failure.", "Use masters that are closer, or a longer --node-timeout."}, func(h redlock.NodeHealth) bool {
-		return h.Latency >= latencyThreshold
-	}},
-	{finding{false, fmt.Sprintf("runs a version below %d", minMajorVersion), "This library is not tested with it.", "Upgrade it."}, func(h redlock.NodeHealth) bool {
+	{finding{
+		isFailure:   true,
+		problem:     "refuses the user or the password",
+		consequence: "It cannot vote, which reduces fault tolerance.",
+		advice:      "Check the credentials. In a URL, special characters must be percent-encoded.",
+	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "NOAUTH", "WRONGPASS") }},
+	{finding{
+		isFailure:   true,
+		problem:     "does not give this user all rights that locks need",
+		consequence: "Without these ACL permissions, lock operations fail or waiters wake up late.",
+		advice:      "Grant them with: " + minimalACL,
+	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "NOPERM", "no permissions") }},
+	{finding{
+		isFailure:   true,
+		problem:     "gives no usable answer",
+		consequence: "It cannot vote, which reduces fault tolerance.",
+		advice:      "Check the error above, and that the master is running and reachable from this host.",
+	}, func(h redlock.NodeHealth) bool { return h.Err != nil }},
+	{finding{
+		isFailure:   true,
+		problem:     "may evict keys",
+		consequence: "Evicting a held lock can break mutual exclusion.",
+		advice:      "Run CONFIG SET maxmemory-policy noeviction, and update the configuration file.",
+	}, mayEvict},
+	{finding{
+		problem:     "does not say who it is",
+		consequence: "Without INFO, clients cannot detect its restarts or a duplicate address.",
+		advice:      "Grant the ACL permission +info, if the server supports the command.",
+	}, func(h redlock.NodeHealth) bool { return h.ID == "" && h.Version == "" }},
+	{finding{
+		problem:     "reports no run_id",
+		consequence: "Its restarts cannot be detected, so the restart guard does not cover it.",
+		advice:      "Make it persist every write, or keep it down for the longest TTL after a crash.",
+	}, func(h redlock.NodeHealth) bool { return h.ID == "" && h.Version != "" }},
+	{finding{
+		problem:     "does not vote yet",
+		consequence: "It is quarantined after a restart or data loss, because it may have lost locks.",
+		advice: "Restart no other master until redlock doctor --wait 3m succeeds. " +
+			"If that takes over twice --max-ttl, see Restarts in docs/operations.md.",
+	}, func(h redlock.NodeHealth) bool { return h.Silent > 0 }},
+	{finding{
+		problem:     "has a clock that differs from this machine's by a second or more",
+		consequence: "If the masters lose their data, clock skew can make fencing tokens decrease.",
+		advice:      "Synchronize both clocks with NTP.",
+	}, func(h redlock.NodeHealth) bool { return h.Skew.Abs()-h.Latency/2 >= skewThreshold }},
+	{finding{
+		problem:     "takes 100ms or more to answer",
+		consequence: "Lock operations can take as long, and latency spikes may exceed the node timeout.",
+		advice:      "Use closer masters, or raise --node-timeout.",
+	}, func(h redlock.NodeHealth) bool { return h.Latency >= latencyThreshold }},
+	{finding{
+		problem:     fmt.Sprintf("runs a version below %d", minMajorVersion),
+		consequence: "This library is not tested with that version.",
+		advice:      "Upgrade the server.",
+	}, func(h redlock.NodeHealth) bool {
 		major, err := strconv.Atoi(strings.Split(h.Version, ".")[0])
 		return err == nil && major < minMajorVersion
 	}},
-	{finding{false, "takes writes without its replicas", "If a Sentinel replaces it while some clients still use it, two can hold the same lock.", "Give it two replicas, and CONFIG SET min-replicas-to-write 1. Without a Sentinel, locks need no replicas."}, func(h redlock.NodeHealth) bool {
-		return h.Detached
-	}},
-	{finding{false, "writes no append-only file", "It forgets its locks when it restarts. The other masters still know them. But if most masters restart at once, locks are lost.", "If that can happen: CONFIG SET appendonly yes."}, func(h redlock.NodeHealth) bool {
-		return h.ID != "" && !h.AppendOnly
-	}},
+	{finding{
+		problem:     "takes writes without its replicas",
+		consequence: "After a Sentinel failover, it can keep granting locks and break mutual exclusion.",
+		advice: "Give it two replicas and run CONFIG SET min-replicas-to-write 1. " +
+			"Without Sentinel, locks need no replicas.",
+	}, func(h redlock.NodeHealth) bool { return h.Detached }},
+	{finding{
+		problem:     "writes no append-only file",
+		consequence: "It loses its locks on restart. If a majority restarts at once, held leases are lost.",
+		advice:      "If the masters can restart together, run CONFIG SET appendonly yes.",
+	}, func(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }},
 }
 
 // errorContains reports whether the message of err contains any of words.
@@ -110,7 +156,7 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 	for _, c := range nodeChecks {
 		var affected []string
 		for i, h := range nodes {
-			if failed[i] || !c.of(h) {
+			if failed[i] || !c.matches(h) {
 				continue
 			}
 			failed[i] = c.isFailure
@@ -127,7 +173,11 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 		}
 	}
 	if n := len(nodes); n%2 == 0 {
-		all = append(all, finding{false, fmt.Sprintf("there are %d masters", n), fmt.Sprintf("With %d, just as many could fail.", n-1), "Use 3 or 5."})
+		all = append(all, finding{
+			problem:     fmt.Sprintf("there are %d masters", n),
+			consequence: fmt.Sprintf("They tolerate no more failures than %d would.", n-1),
+			advice:      "Use 3 or 5 masters.",
+		})
 	}
 	return all
 }
@@ -135,13 +185,14 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 // diagnoseSettings returns the warnings about the client configuration.
 func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
 	for _, w := range append(c.Warnings(c.masters), env.PrefixWarnings(c.Prefix)...) {
-		all = append(all, finding{false, w.Problem, w.Consequence, w.Advice})
+		all = append(all, finding{problem: w.Problem, consequence: w.Consequence, advice: w.Advice})
 	}
-	if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }); i >= 0 && c.wantsRestartGuard() {
+	i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted })
+	if i >= 0 && c.wantsRestartGuard() {
 		all = append(all, finding{
-			false, "the restart guard is off, because " + nodes[i].Node + " checks hash slots",
-			"A master that has lost its data votes at once, so a lock can be granted twice.",
-			"Check fencing tokens, and set " + env.RestartGuard + "=off to accept this.",
+			problem:     "the restart guard is off, because " + nodes[i].Node + " checks hash slots",
+			consequence: "A master that loses its data is not quarantined, so a lock can be granted twice.",
+			advice:      "Enforce fencing tokens, and set " + env.RestartGuard + "=off to accept the risk.",
 		})
 	}
 	return all

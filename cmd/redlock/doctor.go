@@ -17,18 +17,18 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-const doctorLong = `Check whether locks are safe and fast on these masters. Of each problem it says why
-it matters and what to do. To test the masters, it takes and releases a few locks.
+const doctorLong = `Check the masters for problems that make locks unsafe or slow, and print the impact
+and remedy of each. The checks acquire and release a few temporary locks. Notes are
+informational and do not affect the exit code.
 
-With --wait it only waits until all masters vote. So a script can restart one
-master after the other.
+With --wait, only wait until all masters vote, as between the steps of a rolling restart.
 
 Exit codes:
-  0   no problems; with --wait: all masters vote
+  0   no problems; with --wait, all masters vote
   1   warnings: locks work, but could be safer or faster
-  2   failures: locks do not work, or two clients could hold the same one; with
-      --wait: not all masters vote yet
-  64  the command line or a master's URL is not acceptable`
+  2   failures: locks are unavailable or mutual exclusion is at risk; with --wait,
+      the timeout expired
+  64  invalid command line or master URL`
 
 // The exit codes of redlock doctor.
 const (
@@ -49,7 +49,7 @@ func newDoctorCommand() *cobra.Command {
 	o := &doctorOptions{}
 	cmd := &cobra.Command{
 		Use:                   "doctor [flags]",
-		Short:                 "Check the masters, and say what to do",
+		Short:                 "Diagnose problems with the masters",
 		Long:                  doctorLong,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
@@ -65,8 +65,9 @@ func newDoctorCommand() *cobra.Command {
 	}
 	o.registerFlags(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&o.wait, "wait", 0, "only wait until all masters vote, for this long at most")
-	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL, "as in redlock run")
+	f.DurationVar(&o.wait, "wait", 0, "skip the checks and wait up to this long for all masters to vote")
+	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL,
+		"quarantine of a restarted master if the other masters cannot determine it")
 	disableFileCompletion(cmd, "wait", "max-ttl")
 	return cmd
 }
@@ -112,16 +113,22 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	c.probePermissions(ctx, client, nodes)
 	findings := append(diagnoseNodes(nodes), c.diagnoseSettings(nodes)...)
 	if err != nil {
-		findings = append(findings, finding{true, "too few masters vote", "Nothing can be locked until a majority does.", "See what is said of each master."})
+		findings = append(findings, finding{
+			isFailure:   true,
+			problem:     "too few masters vote",
+			consequence: "No lock can be acquired without a quorum.",
+			advice:      "Resolve the problems reported for each master.",
+		})
 	}
 	worst := 0
-	for _, x := range findings {
-		word := "warning"
+	for _, f := range findings {
+		severity := "warning"
 		worst = max(worst, exitWarnings)
-		if x.isFailure {
-			word, worst = "FAILURE", exitFailures
+		if f.isFailure {
+			severity, worst = "FAILURE", exitFailures
 		}
-		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", word, escape(x.problem), x.consequence, strings.ReplaceAll(x.advice, minimalACL, escape(aclForPrefix(c.Prefix))))
+		advice := strings.ReplaceAll(f.advice, minimalACL, escape(aclForPrefix(c.Prefix)))
+		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
 	}
 	if mayBeShared(nodes) {
 		fmt.Fprintln(out, fenceNote)

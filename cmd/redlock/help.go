@@ -1,14 +1,14 @@
 package main
 
-// environmentHelp ends the help of every command that needs masters.
+// environmentHelp is appended to the help of every subcommand that connects to masters.
 const environmentHelp = `
 
-Settings that your services need too can come from the environment: --key-prefix
-from REDLOCK_KEY_PREFIX, --tls-ca from REDLOCK_TLS_CA, and so on. A flag wins over
-its variable. REDLOCK_USER and REDLOCK_PASSWORD are for masters without a password
-in their URL.
+Client settings can also come from the environment: --key-prefix from
+REDLOCK_KEY_PREFIX, --tls-ca from REDLOCK_TLS_CA, and so on. Flags take precedence.
+REDLOCK_NODES lists the masters, separated by commas or white space. REDLOCK_USER
+and REDLOCK_PASSWORD apply to masters whose URL has no password.
 
-A master is one of these; for TLS, replace redis with rediss:
+Master addresses (for TLS, replace redis with rediss):
   host:port
   redis://[user:password@]host[:port][/db]    (or valkey://)
   unix:///path
@@ -17,87 +17,86 @@ A master is one of these; for TLS, replace redis with rediss:
 
 const runUse = "run [flags] NAME... -- CMD [ARG...]"
 
-const runLong = `Run CMD while holding the lock NAME, and release the lock when CMD has ended. CMD
-is executed as it is given, without a shell; a script without #! is run by /bin/sh.
-Durations are written as 500ms, 30s, 5m, 2h or 1d.
+const runLong = `Acquire the lock NAME, run CMD, and release the lock when CMD exits. The lease is
+renewed while CMD runs; if redlock dies, it expires within --ttl.
 
-A majority of the masters must answer. So use 3, of which 1 may fail, or 5, of
-which 2 may fail.
+CMD is executed directly, without a shell, except that a script without #! runs in
+/bin/sh. Durations are written as 500ms, 30s, 5m, 2h or 1d.
 
-What runs at the same time:
-  NAME              one command
-  NAME NAME...      one command for each NAME: you get all of these locks, or none
-  --permits K NAME  up to K commands
-  --shared NAME     any number of commands with --shared
-  --writer NAME     one command, and none with --shared
+Kinds of lock:
+  NAME              mutex: one command at a time
+  NAME NAME...      group: all of these mutexes, or none
+  --permits K NAME  semaphore: up to K commands
+  --shared NAME     read lock: any number of readers
+  --writer NAME     write lock: one writer and no readers
 
-A plain NAME, --permits, and --shared with --writer are three different locks, even
-if the NAME is the same. So use the same flags everywhere, and the same K.
+  A mutex, a semaphore and a read-write lock with the same NAME do not exclude each
+  other. Use the same kind, and the same K, on every host.
 
-With --fair, those who wait get the lock in the order in which they came, if all of
-them use --fair. With --permits, --shared and --writer this is always so.
+  Mutex waiters are served in FIFO order if all of them use --fair. Semaphores and
+  read-write locks are always fair.
 
-With --min-hold, the lock stays taken if CMD ends sooner. So a host whose clock is
-a little behind does not run a short job again. It does not apply if CMD cannot be
-started.
+  --min-hold keeps the lock after an early exit, so that a host with a lagging clock
+  does not repeat a short job. It does not apply if CMD fails to start.
 
-The lock is extended while CMD runs. If redlock dies, the lock is free after --ttl.
+Quorum:
+  A lock needs a majority of the masters: 3 tolerate one failure, and 5 tolerate two.
+  With 3 or more, a restarted master is quarantined until the locks it may have lost
+  have expired. The other masters determine when that is; if too few of them reply,
+  --max-ttl applies.
 
-If you have 3 masters or more, one that has restarted does not vote until the locks
-that it may have forgotten have ended. The other masters know when that is. If too
-few of them answer, it takes --max-ttl.
+Environment of CMD:
+  REDLOCK_NAME    the lock name; several names are sorted and joined with commas
+  REDLOCK_TOKEN   the fencing token, greater than that of every earlier holder, with
+                  which storage can reject stale writes. It cannot fence the
+                  concurrent holders of --permits and --shared.
+  REDLOCK_PERMIT  with --permits, the zero-based index of the permit
+  REDLOCK_HOLDER  the holder ID, which is sufficient to release the lock
 
-CMD finds in its environment:
-  REDLOCK_NAME    the NAME; several are sorted, with commas between them
-  REDLOCK_TOKEN   the fencing token. It is greater than that of every earlier
-                  holder, so that storage can refuse late writes. With --permits
-                  and --shared it is of no use, as holders work side by side.
-  REDLOCK_PERMIT  with --permits: the number of the permit, from 0
-  REDLOCK_HOLDER  the id of the holder. Whoever knows it can release the lock.
-REDLOCK_NODES and REDLOCK_PASSWORD are removed. If CMD runs redlock itself, it must
-use --node.
+  REDLOCK_NODES and REDLOCK_PASSWORD are removed; a nested redlock needs --node.
 
-Signals: redlock passes INT, TERM, HUP and QUIT on to the process group of CMD, and
-USR1 and USR2 to CMD alone. If systemd has sent the signal to all processes, redlock
-does not repeat it. (To find this out, it starts a process called "cat".) CMD gets
-the terminal when it reads from it. Ctrl-Z does not stop CMD, as it would still block
-the others.
+Signals:
+  INT, TERM, HUP and QUIT are forwarded to the process group of CMD, and USR1 and
+  USR2 to CMD alone. A signal that systemd sent to the whole service is not repeated;
+  redlock detects this with an idle "cat" process. CMD gets the terminal when it
+  reads from it. Ctrl-Z has no effect, because a suspended CMD would block waiters.
 
-Processes that CMD leaves running get --kill-after to finish under the lock. Then
-redlock kills them and releases the lock. On Linux that includes other process groups,
-such as a step under timeout; these get TERM first if CMD ended after a signal.
-redlock does not stop processes that were started with setsid or that run as another
-user, by sudo for example.
+  If redlock is killed, Linux kills CMD but not its descendants, and Windows kills
+  both. On other systems, CMD keeps running without the lock.
 
-If the lease cannot be extended in time, CMD gets TERM, and later KILL, so that it is
-gone before somebody else gets the lock. --kill-after is the time between the two. It
-is cut to a third of --ttl, as the rest is needed for extending the lease. --max-hold
-works in the same way: TERM comes early enough for CMD to be gone by then.
+Leftover processes:
+  Processes that outlive CMD get --kill-after to finish, and are killed before the
+  lock is released. On Linux this includes other process groups, such as a step under
+  timeout; these get TERM first if CMD exited after a signal. Processes started with
+  setsid or as another user, for example by sudo, are not stopped.
 
-If the lock is lost already, or redlock itself was paused for too long, CMD gets KILL
-at once. Only the fencing token protects your data from what it writes until then.
+Losing the lock:
+  If the lease cannot be renewed in time, CMD gets TERM and then KILL before the lock
+  expires. The grace period between them is --kill-after, capped at a third of --ttl
+  to leave time for renewal. Likewise, TERM comes up to --kill-after ahead of
+  --max-hold, so that CMD has exited by then.
 
-If redlock is killed, the system kills CMD too: on Linux without the processes that
-CMD has started, on Windows with them. Elsewhere CMD goes on without the lock.
+  If the lock is already lost, or redlock itself was paused for too long, CMD gets
+  KILL immediately. Only fencing protects against its writes in the meantime.
 
 Exit codes:
-  64        the command line, the lock's name or a master's URL is not acceptable
-  69        no quorum: too few masters gave a usable answer, or the vote stayed split
-  75        somebody else holds the lock (-E sets another code)
-  124       the lock was lost or --max-hold was reached, and CMD was ended
-  126, 127  CMD cannot be executed, or was not found
-  128+N     signal N has ended CMD, or redlock while it waited for the lock. After
-            INT, TERM and HUP a script that runs redlock ends too.
+  64        invalid command line, lock name or master URL
+  69        no quorum, or the vote remained split
+  75        the lock is held elsewhere (-E overrides this code)
+  124       the lease was lost or --max-hold was reached, and CMD was terminated
+  126, 127  CMD is not executable, or was not found
+  128+N     signal N terminated CMD or interrupted the wait. redlock raises INT, TERM
+            and HUP again, so that a calling script can abort too.
   other     the exit code of CMD`
 
-const runExample = `  # Use 3 or 5 independent masters. In the environment, ps does not show them.
+const runExample = `  # Use 3 or 5 independent masters. The variable keeps their URLs out of ps.
   export REDLOCK_NODES=redis://10.0.0.1,redis://10.0.0.2,redis://10.0.0.3
 
-  # Wait as long as it takes.
+  # Block until the lock is available.
   redlock run migrate -- ./manage.py migrate
 
-  # From cron on several hosts: run it on one of them, for an hour at most.
-  # The others skip it, and print nothing that cron would mail.
+  # From cron on several hosts: run on one of them, for at most an hour.
+  # The others skip the job silently, so cron sends no mail.
   redlock run --wait 0 -q -E 0 --min-hold 1m --max-hold 1h nightly -- /usr/local/bin/nightly
 
   # Three at a time; many readers or one writer; two locks at once.
@@ -106,5 +105,5 @@ const runExample = `  # Use 3 or 5 independent masters. In the environment, ps d
   redlock run --writer catalog -- ./import
   redlock run orders invoices -- ./close-month
 
-  # Wait for a minute at most. For a pipe you need a shell.
+  # Wait up to a minute. A pipeline needs a shell.
   redlock run --wait 1m reports -- sh -c 'make-report | mail -s report ops'`

@@ -21,8 +21,8 @@ Every string key under the key prefix counts as a mutex. With --key-prefix "" on
 shared database, give a PATTERN that matches only locks.
 
 Listing scans all keys of every master in small steps, and needs the ACL permission
-+scan. If no majority of the masters answers, the list may be incomplete and the
-exit code is 69. An empty list is not an error.`
++scan. Without a quorum, the list may be incomplete and the exit code is 69.
+An empty list is not an error.`
 
 const listExample = `  redlock list
   redlock list 'order:*'
@@ -56,7 +56,7 @@ func newListCommand() *cobra.Command {
 		},
 	}
 	o.registerFlags(cmd)
-	cmd.Flags().BoolVar(&o.asJSON, "json", false, "write JSON, with the answer of each master")
+	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print JSON, including each master's reply")
 	return cmd
 }
 

@@ -36,8 +36,8 @@ func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "redlock",
 		Short: "Distributed locks on independent Redis masters",
-		Long: `redlock runs a command while it holds a lock on independent Redis masters. So the
-command runs on one host at a time.`,
+		Long: `redlock runs commands under distributed locks, held on a quorum of independent Redis
+masters. It also inspects locks and checks the masters' configuration.`,
 		Example: `  redlock run --node redis://10.0.0.1 --node redis://10.0.0.2 --node redis://10.0.0.3 \
     nightly-report -- /usr/local/bin/report --all
 

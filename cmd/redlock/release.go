@@ -17,15 +17,14 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-const releaseLong = `Take the lock NAME away from its holder. Use this only if the lock is stuck, because
-its holder hangs, or because another library has set no TTL. If the holder has died,
-just wait: the lock is free when its TTL has passed.
+const releaseLong = `Force the release of the lock NAME. Use this only for a stuck lock, whose holder hangs
+or which another library set without a TTL. A crashed holder's lock expires by itself.
 
-A holder that is alive finds out when it extends the lock, or when its TTL has
-passed. Until then two may work at the same time, and only fencing tokens protect
-your data. So redlock shows you the holder and asks.
+This can break mutual exclusion: a live holder keeps working until its next renewal
+or until its lease expires, and only fencing stops its writes. redlock therefore shows
+the holder and asks for confirmation.
 
-If somebody else gets the lock before you answer, they keep it.`
+If the lock changes hands before the confirmation, the new holder keeps it.`
 
 // releaseOptions are the flags of redlock release.
 type releaseOptions struct {
@@ -40,7 +39,7 @@ func newReleaseCommand() *cobra.Command {
 	o := &releaseOptions{}
 	cmd := &cobra.Command{
 		Use:                   "release [flags] NAME",
-		Short:                 "Take a stuck lock away from its holder",
+		Short:                 "Force the release of a stuck lock",
 		Long:                  releaseLong,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
@@ -56,8 +55,9 @@ func newReleaseCommand() *cobra.Command {
 		},
 	}
 	o.registerFlags(cmd)
-	cmd.Flags().StringVar(&o.holder, "holder", "", "the `ID` of the holder, if there are several: from redlock status --json, or its REDLOCK_HOLDER")
-	cmd.Flags().BoolVar(&o.yes, "yes", false, "do not ask")
+	cmd.Flags().StringVar(&o.holder, "holder", "",
+		"`ID` of the holder if there are several, from redlock status --json or $REDLOCK_HOLDER")
+	cmd.Flags().BoolVar(&o.yes, "yes", false, "skip the confirmation prompt")
 	disableFileCompletion(cmd, "holder")
 	return cmd
 }

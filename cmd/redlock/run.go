@@ -56,19 +56,23 @@ func newRunCommand() *cobra.Command {
 	}
 	o.registerFlags(cmd)
 	f := cmd.Flags()
-	f.Var(newDurationFlag(&o.TTL, 10*time.Second), "ttl", "how long the lock stays taken if redlock dies")
-	f.Var(newDurationFlag(&o.MaxTTL, o.MaxTTL), "max-ttl", "how long a restarted master does not vote, if the other masters cannot tell")
-	f.Var(newDurationFlag(&o.wait, 0), "wait", "how long to wait for the lock; 0: do not wait (default: as long as it takes)")
-	f.Var(newDurationFlag(&o.maxHold, 0), "max-hold", "end the command before it has held the lock for this long; TERM comes --kill-after earlier (default: no limit)")
-	f.Var(newDurationFlag(&o.minHold, 0), "min-hold", "keep the lock taken for at least this long, even if the command ends sooner (default: no minimum)")
-	f.Var(newDurationFlag(&o.killAfter, 5*time.Second), "kill-after", "time between TERM and KILL if the command has to end, and for leftover processes to finish; less if the lease ends sooner")
-	f.IntVar(&o.permits, "permits", 0, "let up to `K` commands run at a time")
-	f.BoolVar(&o.shared, "shared", false, "share the lock with all others that use --shared")
-	f.BoolVar(&o.writer, "writer", false, "hold the lock alone, without any --shared")
-	f.BoolVar(&o.fair, "fair", false, "get the lock strictly in the order of arrival")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "print nothing if somebody else holds the lock, and no advice")
-	f.StringVar(&o.Label, "label", "", "the name that others see while you hold the lock (default: host and process)")
-	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if somebody else holds the lock")
+	f.Var(newDurationFlag(&o.TTL, 10*time.Second), "ttl", "time until the lock expires if redlock dies")
+	f.Var(newDurationFlag(&o.MaxTTL, o.MaxTTL), "max-ttl",
+		"quarantine of a restarted master if the other masters cannot determine it")
+	f.Var(newDurationFlag(&o.wait, 0), "wait", "timeout for acquiring the lock; 0 tries once (default: no limit)")
+	f.Var(newDurationFlag(&o.maxHold, 0), "max-hold",
+		"stop the command before it has held the lock this long (default: no limit)")
+	f.Var(newDurationFlag(&o.minHold, 0), "min-hold",
+		"keep the lock at least this long, even if the command exits sooner")
+	f.Var(newDurationFlag(&o.killAfter, 5*time.Second), "kill-after",
+		"grace period before KILL, also for leftover processes; limited by the lease")
+	f.IntVar(&o.permits, "permits", 0, "use a semaphore with `K` permits")
+	f.BoolVar(&o.shared, "shared", false, "acquire a read-write lock for reading")
+	f.BoolVar(&o.writer, "writer", false, "acquire a read-write lock for writing")
+	f.BoolVar(&o.fair, "fair", false, "acquire the lock in FIFO order")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress contention messages and advice")
+	f.StringVar(&o.Label, "label", "", "holder name shown to other clients (default: host and PID)")
+	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if the lock is held elsewhere")
 	disableFileCompletion(cmd,
 		"ttl", "max-ttl", "wait", "max-hold", "min-hold", "kill-after", "permits", "conflict-exit-code", "label")
 	return cmd

@@ -15,15 +15,15 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-const statusLong = `Show who holds the lock NAME, since when, when that ends, and how many wait for it.
-The same NAME can be a mutex, a semaphore and a read-write lock. Each of them that
-is in use has its own rows. To find locks by a pattern, use redlock list.
+const statusLong = `Show the holders of the lock NAME, their age and expiry, and the number of waiters.
+A mutex, a semaphore and a read-write lock can share a NAME; each one in use gets its
+own rows. To find locks by pattern, use redlock list.
 
-Without a NAME, show the masters: whether they vote, and what servers they are.
+HOLDER is the holder's label, by default its host and PID. Locks of other libraries
+have no label. HELD ON counts the masters that record the holder. Less than a quorum
+indicates an acquisition in flight, a lost lease or unreachable masters.
 
-HELD ON is the number of masters that know the holder. If that is a majority, it
-holds the lock. Otherwise it is trying to get it, or has just lost it. HOLDER is the
-holder's label: by default its host and process. Other libraries have no labels.`
+Without a NAME, show each master's voting state, role, version, latency and clock skew.`
 
 // statusOptions are the flags of redlock status.
 type statusOptions struct {
@@ -37,7 +37,7 @@ func newStatusCommand() *cobra.Command {
 	o := &statusOptions{}
 	cmd := &cobra.Command{
 		Use:                   "status [flags] [NAME...]",
-		Short:                 "Show who holds a lock, or how the masters are",
+		Short:                 "Show the holders of a lock, or the health of the masters",
 		Long:                  statusLong,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
@@ -48,8 +48,8 @@ func newStatusCommand() *cobra.Command {
 		},
 	}
 	o.registerFlags(cmd)
-	cmd.Flags().BoolVar(&o.asJSON, "json", false, "write JSON, with the answer of each master")
-	cmd.Flags().BoolVar(&o.watch, "watch", false, "show it again every second, until Ctrl-C")
+	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print JSON, including each master's reply")
+	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every second until interrupted")
 	return cmd
 }
 

@@ -21,13 +21,12 @@ const (
 	ttl     = 600 * time.Millisecond // short, so that leases expire and renew often
 )
 
-const long = `Watch twelve workers share three locks and write to a store with a fencing guard.
-Meanwhile five masters fail, one at a time: they are stopped, slowed, frozen and
-wiped. One worker is paused for longer than its lease. All of this happens in memory.
+const long = `Run twelve workers that compete for three locks and write to a fenced store, while
+five in-memory masters are stopped, slowed, frozen and wiped in turn. One worker
+repeatedly pauses for longer than its lease. No Redis server is needed.
 
-The command fails if two workers held the same lock at the same time, if a token was
-not greater than all earlier ones, or if the store accepted a late write or refused a
-good one.`
+The command fails if mutual exclusion is violated, a fencing token does not increase,
+or the store accepts a stale write or rejects a valid one.`
 
 var lockNames = []string{"orders", "invoices", "reports"}
 
@@ -37,7 +36,7 @@ func Command() *cobra.Command {
 	var bugName string
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Watch a dozen workers share a few locks while masters fail",
+		Short: "Watch workers compete for locks while masters fail",
 		Long:  long,
 		Example: `  redlock demo --for 1m
   redlock demo --break drift`,
@@ -59,7 +58,7 @@ func Command() *cobra.Command {
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", 20*time.Second, "how long to run")
-	cmd.Flags().StringVar(&bugName, "break", "", "build a `MISTAKE` into every client, to see the demo fail: quorum, drift or token")
+	cmd.Flags().StringVar(&bugName, "break", "", "inject a `BUG` that the demo should detect: quorum, drift or token")
 	return cmd
 }
 

@@ -124,8 +124,8 @@ var nodeChecks = []struct {
 		consequence: "This library is not tested with that version.",
 		advice:      "Upgrade the server.",
 	}, func(h redlock.NodeHealth) bool {
-		major, err := strconv.Atoi(strings.Split(h.Version, ".")[0])
-		return err == nil && major < minMajorVersion
+		major, ok := majorVersion(h)
+		return ok && major < minMajorVersion
 	}},
 	{finding{
 		problem:     "takes writes without its replicas",
@@ -198,14 +198,11 @@ func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []findi
 	return all
 }
 
-// fenceNote warns of the memory that fence counters use.
-const fenceNote = `note: each lock name leaves a fence counter for 7 days
-  On a Redis that also holds other data, many distinct names can fill the memory or evict a cache.
-  If names are rarely reused, set redlock.WithFenceIdleTTL(time.Hour) in your services.`
-
-// mayBeShared reports whether the masters look like servers that were not set up for locks alone.
-func mayBeShared(nodes []redlock.NodeHealth) bool {
-	return len(nodes) == 1 && nodes[0].Err == nil || slices.ContainsFunc(nodes, mayEvict)
+// majorVersion returns the server's major version and whether it is known.
+func majorVersion(h redlock.NodeHealth) (int, bool) {
+	text, _, _ := strings.Cut(h.Version, ".")
+	major, err := strconv.Atoi(text)
+	return major, err == nil
 }
 
 func mayEvict(h redlock.NodeHealth) bool { return h.Eviction != "" && h.Eviction != "noeviction" }

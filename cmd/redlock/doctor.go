@@ -130,9 +130,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		advice := strings.ReplaceAll(f.advice, minimalACL, escape(aclForPrefix(c.Prefix)))
 		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
 	}
-	if mayBeShared(nodes) {
-		fmt.Fprintln(out, fenceNote)
-	}
+	printNotes(out, c.masters, nodes)
 	if worst > 0 {
 		return &exitError{code: worst}
 	}

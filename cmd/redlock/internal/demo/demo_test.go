@@ -29,7 +29,11 @@ var (
 
 func TestDemo_SurvivesFaults(t *testing.T) {
 	t.Parallel()
-	output, err := simulate(t, 40*time.Second, "")
+	duration := 40 * time.Second
+	if testing.Short() {
+		duration = 17 * time.Second // ten faults
+	}
+	output, err := simulate(t, duration, "")
 	if err != nil || !nothingBroken.MatchString(output) {
 		t.Errorf("%v after\n%s", err, output)
 	}
@@ -90,6 +94,9 @@ func execute(ctx context.Context, args ...string) (output string, err error) {
 }
 
 func TestDemo_SummarizesOnInterrupt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs in real time")
+	}
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()

@@ -107,7 +107,7 @@ func (p *process) hasLeftovers() bool {
 	return false
 }
 
-// cleanUp kills leftover processes, waits until they are gone, and takes back the terminal. It reports whether there were
+// cleanUp kills leftover processes, waits for them to exit, and reclaims the terminal. It reports whether there were
 // any. Call it only after reap has returned.
 func (p *process) cleanUp() (hadLeftovers bool) {
 	limit := time.After(killTimeout)

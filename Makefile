@@ -74,7 +74,7 @@ stress: ## Run the tests 50 times, except those with real servers (STRESSCOUNT, 
 soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in every way. Writes docs/faults.md
 	@export REDLOCK_SOAK=$(SOAK)
 	go test $(RACE) -v -timeout 0 -parallel 1 -run 'RandomFaultsOfRealMasters' ./redlock
-	go test -count 20 -run 'KilledBeforeTheLeaseEnds' ./cmd/redlock
+	go test -count 20 -run 'Watchdog_KillsBeforeExpiry' ./cmd/redlock
 	cd integration
 	REDLOCK_ROUNDS=500 go test -count 1 -v -timeout 0 -parallel 4 -run '/a_master_restarts' ./versus | grep -v '#'
 	REDLOCK_FAULTS=$(CURDIR)/docs/faults.md go test -count 1 -parallel 12 ./faults

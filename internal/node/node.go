@@ -164,4 +164,7 @@ type Op struct {
 	// Withdraw marks the Release of an attempt that was lost. For a mutex, it wakes only waiters that were refused
 	// because of this attempt.
 	Withdraw bool
+
+	// Cache, if set, lets the nodes share the arguments that they build. A modified copy of the Op must not keep it.
+	Cache *ArgCache
 }

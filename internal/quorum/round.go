@@ -16,8 +16,9 @@ import (
 // goroutine, and a slow node costs none: see "Fan-out" in docs/algorithm.md.
 type round struct {
 	engine  *Engine
-	calls   []node.Call // by node
-	acquire *node.Op    // nil unless the round is an acquire
+	calls   []node.Call   // by node
+	acquire *node.Op      // nil unless the round is an acquire
+	args    node.ArgCache // of an acquire or release
 
 	mu       sync.Mutex
 	tally    Tally

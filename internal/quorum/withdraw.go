@@ -51,6 +51,7 @@ func (c *Claim) retract(rest time.Duration) *round {
 		ticket.New = false
 		plain.Ticket = &ticket
 	}
+	plain.Cache = &r.args
 	withdrawals := make([]withdrawal, len(c.traces))
 	for i := range c.traces {
 		w := &withdrawals[i]
@@ -82,7 +83,7 @@ func (c *Claim) releaseOp(i int, plain *node.Op) *node.Op {
 		return plain
 	}
 	marked := *plain
-	marked.Mark, marked.MarkAlways = c.longest, setters > 1
+	marked.Mark, marked.MarkAlways, marked.Cache = c.longest, setters > 1, nil
 	return &marked
 }
 

@@ -58,9 +58,9 @@ func compile(s *script.Script) (*lua.FunctionProto, error) {
 	return program, err
 }
 
-// eval runs the script of an operation, like EVAL. It returns the reply as a client reads it.
-func (s *store) eval(op *node.Op) (reply any, err error) {
-	program, err := compile(script.Of(op))
+// eval runs the script of a batch, like EVAL. It returns the reply as a client reads it.
+func (s *store) eval(ops []*node.Op) (reply any, err error) {
+	program, err := compile(script.Of(ops[0]))
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (s *store) eval(op *node.Op) (reply any, err error) {
 		}
 	}()
 	in.store = s
-	keys, args := script.Split(new(script.Writer).Command(op, false))
+	keys, args := script.Split(new(script.Writer).Batch(ops, false))
 	in.keys = keys
 	in.state.SetGlobal("KEYS", texts(keys))
 	in.state.SetGlobal("ARGV", texts(args))

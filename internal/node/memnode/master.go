@@ -131,8 +131,11 @@ func (m *Master) Run(op *node.Op) node.Vote {
 }
 
 // run executes an operation that has arrived. The caller holds mu.
-func (m *Master) run(op *node.Op) node.Vote {
-	switch {
+func (m *Master) run(op *node.Op) node.Vote { return m.runBatch([]*node.Op{op})[0] }
+
+// runBatch executes a result of [script.NextBatch]. The caller holds mu.
+func (m *Master) runBatch(ops []*node.Op) []node.Vote {
+	switch op := ops[0]; {
 	case op.Kind == node.Check:
 		m.known = op.Guard.Record
 	case op.Guard.IsOn() && m.known != op.Guard.Record: // a real client asks when it connects
@@ -140,11 +143,12 @@ func (m *Master) run(op *node.Op) node.Vote {
 		op.Guard.Connected(v.Memory)
 	}
 	m.store.now = m.clock.now()
-	reply, err := m.store.eval(op)
+	failed := func(err error) node.Vote { return node.Failed(err, true) }
+	reply, err := m.store.eval(ops)
 	if err != nil {
-		return node.Failed(err, true)
+		return slices.Repeat([]node.Vote{failed(err)}, len(ops))
 	}
-	return script.Decode(op, reply)
+	return script.DecodeBatch(nil, ops, reply, failed)
 }
 
 // Evict removes one key, like a master that is short of memory.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
 )
 
 var (
@@ -82,6 +83,17 @@ func (n *Node) Put(c *node.Call) {
 	n.inbox = push(n.inbox, m, time.Now().Add(n.delay/2))
 	n.arm()
 	n.mu.Unlock()
+}
+
+// RunBatch executes as many of ops as fit into one script call, at least one, and returns their votes. It ignores
+// Delay and Freeze.
+func (n *Node) RunBatch(ops []*node.Op) []node.Vote {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if why := n.unreachable(); why != nil {
+		return []node.Vote{node.NotSent(why)}
+	}
+	return n.runBatch(script.NextBatch(ops))
 }
 
 // push adds m. It does not arrive before the messages ahead of it.

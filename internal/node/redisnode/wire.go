@@ -34,18 +34,32 @@ type wire struct {
 	conn   conn
 	writer script.Writer
 	reader sync.WaitGroup
+	policy batchPolicy
+	ops    []*node.Op // scratch space of send
 
-	flight  chan *node.Call // the calls that were sent, in order
-	pending sync.WaitGroup  // for their answers
-	timing  sync.Mutex      // held while the deadline is set
+	flight  chan sentCall  // the calls that were sent, in order
+	pending sync.WaitGroup // for their answers
+	timing  sync.Mutex     // held while the deadline is set
 
-	spent atomic.Bool  // the connection must be replaced
-	stale atomic.Bool  // there are calls in again
-	again []*node.Call // to send again, as the server has dropped their scripts; the reader's while calls are in flight
+	spent atomic.Bool // the connection must be replaced
+	stale atomic.Bool // there are calls in again
+
+	// The reader owns these while calls are in flight:
+	again    []*node.Call // to send again, because the server lacked a script or rejected a batch
+	noScript bool         // it lacked a script
+}
+
+// sentCall is a call in flight.
+type sentCall struct {
+	*node.Call
+	last bool // of the calls that share a command, and so a reply
 }
 
 func newWire(l *lane, c conn) *wire {
-	w := &wire{lane: l, conn: c, flight: make(chan *node.Call, maxFlight)}
+	w := &wire{lane: l, conn: c, flight: make(chan sentCall, maxFlight)}
+	if _, slotted := c.(*pipeline); !slotted {
+		w.policy.put = l.put
+	}
 	w.reader.Go(w.read)
 	return w
 }
@@ -62,27 +76,47 @@ func (w *wire) room() int {
 // connection fails, the reader answers them.
 func (w *wire) send(calls []*node.Call, whole bool) {
 	w.pending.Add(len(calls))
+	w.ops = w.ops[:0]
 	for _, c := range calls {
-		command := w.writer.Command(c.Op, whole)
-		w.flight <- c
-		if len(w.flight) == 1 { // later calls must not postpone the timeout of this one
-			w.expect() // before anything is written, as this may hang
-		}
-		name, _ := command[0].(string)
-		_ = w.conn.Send(name, command[1:]...)
+		w.ops = append(w.ops, c.Op)
 	}
+	for sent := 0; sent < len(calls); {
+		batch := script.NextBatch(w.ops[sent:])
+		size := len(batch)
+		if size > 1 && !w.policy.allows(batch[0].Guard) {
+			size = 1
+		}
+		for ops := range slices.Chunk(batch, size) {
+			w.write(w.writer.Batch(ops, whole), calls[sent:sent+size])
+			sent += size
+		}
+	}
+	clear(w.ops)
 	_ = w.conn.Flush()
 }
 
-// sendAgain waits for all answers, and sends calls again with the full text of their scripts, if there are any.
+// write buffers the command that runs calls.
+func (w *wire) write(command []any, calls []*node.Call) {
+	for i, c := range calls {
+		w.flight <- sentCall{c, i == len(calls)-1}
+		if len(w.flight) == 1 { // later calls must not postpone the timeout of this one
+			w.expect() // before anything is written, as this may hang
+		}
+	}
+	name, _ := command[0].(string)
+	_ = w.conn.Send(name, command[1:]...)
+}
+
+// sendAgain waits for all answers, and sends the calls in again until none is left.
 func (w *wire) sendAgain() {
 	w.pending.Wait()
-	again := w.again
-	w.again = nil
-	w.stale.Store(false)
-	for calls := range slices.Chunk(again, maxFlight) {
-		w.send(calls, true)
-		w.pending.Wait()
+	for w.stale.Swap(false) {
+		again, whole := w.again, w.noScript
+		w.again, w.noScript = nil, false
+		for calls := range slices.Chunk(again, maxFlight) {
+			w.send(calls, whole)
+			w.pending.Wait()
+		}
 	}
 }
 
@@ -118,29 +152,79 @@ func (w *wire) read() {
 
 // answer answers the calls until the connection fails.
 func (w *wire) answer() error {
+	var b replyBatch
 	for {
 		reply, err := w.conn.Receive()
 		if err != nil && !isAnswer(err) {
 			return err
 		}
-		select {
-		case c := <-w.flight:
-			w.expect()
-			v := w.vote(c.Op, reply, err)
-			w.give(c, v)
-			if v.Fate != node.Done { // the reply seems to belong to another command, so no other one can be trusted
-				return v.Err
-			}
-		default: // the server has sent something that nobody asked for
+		if len(w.flight) == 0 { // the server has sent something that nobody asked for
 			return errLost
+		}
+		b.take(w.flight)
+		w.expect()
+		if err != nil {
+			w.reject(b.calls, err)
+		} else if err := w.deliver(&b, reply); err != nil {
+			return err
+		}
+		clear(b.calls) // otherwise answered calls would stay in memory
+	}
+}
+
+// replyBatch holds the calls that one reply belongs to. Its memory is reused.
+type replyBatch struct {
+	calls []*node.Call
+	ops   []*node.Op
+	votes []node.Vote
+}
+
+// take fills b with the calls of the oldest command in flight.
+func (b *replyBatch) take(flight <-chan sentCall) {
+	b.calls, b.ops = b.calls[:0], b.ops[:0]
+	for c := range flight {
+		b.calls, b.ops = append(b.calls, c.Call), append(b.ops, c.Op)
+		if c.last {
+			return
 		}
 	}
 }
 
-func (w *wire) vote(op *node.Op, reply any, err error) node.Vote {
-	if err == nil {
-		return script.Decode(op, reply)
+// deliver answers the calls of b. It fails if the reply seems to belong to another command, as no part of it and no
+// later reply can be trusted then.
+func (w *wire) deliver(b *replyBatch, reply any) (err error) {
+	b.votes = script.DecodeBatch(b.votes[:0], b.ops, reply, w.failed)
+	for i := range b.votes {
+		if b.votes[i].Fate != node.Done {
+			err = b.votes[i].Err
+		}
 	}
+	for i, c := range b.calls {
+		if err != nil {
+			b.votes[i] = node.Unanswered(err)
+		}
+		w.give(c, b.votes[i], false)
+	}
+	return err
+}
+
+// reject handles an error reply to the command of calls. The cause may be a single key of a batch, such as one without
+// ACL permission, so its calls are sent again one by one.
+func (w *wire) reject(calls []*node.Call, err error) {
+	noScript := redis.HasErrorPrefix(err, "NOSCRIPT")
+	if noScript {
+		w.noScript = true
+	} else if len(calls) > 1 {
+		w.policy.pause()
+	}
+	v := w.failed(err)
+	for _, c := range calls {
+		w.give(c, v, noScript || len(calls) > 1)
+	}
+}
+
+// failed returns the vote for an error reply.
+func (w *wire) failed(err error) node.Vote {
 	if redis.IsReadOnlyError(err) {
 		// The master has become a replica. If it becomes a master again, it may have other data. A new connection asks
 		// about that.
@@ -150,12 +234,11 @@ func (w *wire) vote(op *node.Op, reply any, err error) node.Vote {
 	return node.Failed(err, permanent)
 }
 
-// give answers a call, unless it must be sent again. An acquire must not come after its own release. So if the server
-// does not know the script of a call, all later ones are sent again too. What was granted stands, but a release may have
-// come too early.
-func (w *wire) give(c *node.Call, v node.Vote) {
+// give answers a call, unless it must be sent again. An acquire must not come after its own release. So if one call is
+// sent again, all later ones are too. What was granted stands, but a release may have come too early.
+func (w *wire) give(c *node.Call, v node.Vote, resend bool) {
 	defer w.pending.Done()
-	if len(w.again) == 0 && !redis.HasErrorPrefix(v.Err, "NOSCRIPT") {
+	if len(w.again) == 0 && !resend {
 		c.Answer(v)
 		return
 	}

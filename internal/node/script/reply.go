@@ -43,9 +43,13 @@ func Decode(op *node.Op, reply any) node.Vote {
 		}
 	}
 	if !ok {
-		return node.Unanswered(fmt.Errorf("unexpected reply to %v: %.100v; check that the address is that of a Redis master", op.Kind, reply))
+		return unexpected(op, reply)
 	}
 	return v
+}
+
+func unexpected(op *node.Op, reply any) node.Vote {
+	return node.Unanswered(fmt.Errorf("unexpected reply to %v: %.100v; check that the address is that of a Redis master", op.Kind, reply))
 }
 
 // decodeGrant reads a single number, which means granted. For the acquire of a mutex, it is the number drawn.

@@ -46,6 +46,8 @@ func Of(op *node.Op) *Script {
 		return nil
 	}
 	switch {
+	case isBatchable(op):
+		return batch
 	case op.Replaces != "" && op.Long:
 		return resumeLong
 	case op.Replaces != "":
@@ -81,27 +83,27 @@ var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
 	}
 })
 
-var resume = newScript("clock fence last copies mutex/acquire record mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
+var resume = newScript("clock fence last copies record mutex/number mutex/grant mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
 	w.add(op.Keys[0].Gone(op.Replaces))
 }), func(op *node.Op, w *Writer) {
-	w.add(op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), "R", op.Replaces, "", op.Mark.Milliseconds(), "")
-	termsIfAny(op, w)
+	grant(op, w)
+	w.add(op.Replaces, op.Mark.Milliseconds())
 })
 
 var scripts = [...]map[node.Kind]*Script{
 	node.Mutex: {
-		node.Acquire: newScript("clock fence last copies mutex/acquire record room mutex/room mutex/acquire_waiting", all(memory, gone, fences, nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
-			w.add(op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), mutexMode(op))
+		node.Acquire: newScript("clock fence last copies record room mutex/room mutex/number mutex/grant mutex/acquire", all(memory, gone, fences, nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
+			grant(op, w)
+			w.add(mutexMode(op))
 			ticketOrNone(op, w)
-			termsIfAny(op, w)
 		}),
 		node.Raise: newScript("fence mutex/raise", all(locks, fences), func(op *node.Op, w *Writer) {
 			w.add(op.Holder, op.Token, op.Retain.Milliseconds())
 		}),
 		node.Extend: newScript("clock fence last mutex/extend", all(locks, fences, last), lengthen),
 		node.Repair: newScript("clock fence last mutex/repair", all(gone, locks, fences, last), lengthen),
-		node.Release: newScript("mutex/release clock room mutex/room mutex/release_waiting", all(locks, nexts, rooms, markIfAny), func(op *node.Op, w *Writer) {
-			w.add(op.Holder, op.Rest.Milliseconds(), flag(op.Withdraw), op.Mark.Milliseconds(), flag(op.MarkAlways))
+		node.Release: newScript("clock room mutex/room mutex/release", all(locks, nexts, rooms, markIfAny), func(op *node.Op, w *Writer) {
+			w.add(op.Holder, len(op.Keys), op.Rest.Milliseconds(), flag(op.Withdraw), op.Mark.Milliseconds(), flag(op.MarkAlways))
 			if t := op.Ticket; t != nil {
 				w.add(t.Waiter, mutexMode(op), t.Number, t.Channel)
 			}
@@ -159,6 +161,19 @@ func single(front string) map[node.Kind]*Script {
 		})
 	}
 	return of
+}
+
+// grant appends the arguments of mutex/grant.lua.
+func grant(op *node.Op, w *Writer) {
+	w.add(op.Holder, len(op.Keys), op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), terms(op), op.Stays.Milliseconds())
+}
+
+// terms returns the terms of the restart guard, or "" if it is off.
+func terms(op *node.Op) string {
+	if !op.Guard.IsOn() {
+		return ""
+	}
+	return op.Guard.Terms()
 }
 
 // lengthen appends the arguments of Extend and Repair: the holder, then those of prolong.
@@ -271,7 +286,7 @@ func last(op *node.Op, w *Writer) {
 // memory appends the keys of record.lua, if the client has the restart guard.
 func memory(op *node.Op, w *Writer) {
 	if op.Guard.IsOn() {
-		w.add(op.Guard.Record, op.Guard.Last, op.Guard.Asked)
+		w.addInterned(op.Guard.Record, op.Guard.Last, op.Guard.Asked)
 	}
 }
 
@@ -295,7 +310,7 @@ func fromText(text string, keys, args func(op *node.Op, w *Writer)) *Script {
 	return &Script{Text: text, Digest: hex.EncodeToString(sum[:]), keys: keys, args: args}
 }
 
-// read concatenates the named files.
+// read concatenates the named files without their comment lines, as a server that lacks a script may be sent many copies.
 func read(names string) string {
 	var text strings.Builder
 	for name := range strings.FieldsSeq(names) {
@@ -303,7 +318,11 @@ func read(names string) string {
 		if err != nil {
 			panic(err) //nolint:forbidigo // at start only: the file is embedded, or the name above is wrong
 		}
-		text.Write(part)
+		for line := range strings.Lines(string(part)) {
+			if !strings.HasPrefix(line, "--") {
+				text.WriteString(line)
+			}
+		}
 	}
 	return text.String()
 }

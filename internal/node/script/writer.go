@@ -4,28 +4,57 @@ import "github.com/redquorum/locks/internal/node"
 
 // Writer turns operations into commands, and uses its memory again for each of them. Names and holders are arguments,
 // never part of a script's text. A Writer is for one goroutine.
-type Writer struct{ args []any }
+type Writer struct {
+	args  []any
+	boxed map[string]any // see addInterned
+}
 
 // Command returns the command that runs the operation's script. It is EVALSHA, or EVAL with the whole text for a server
 // that does not know the script. The command is valid until the next call.
-func (w *Writer) Command(op *node.Op, whole bool) []any {
-	s := Of(op)
+func (w *Writer) Command(op *node.Op, whole bool) []any { return w.Batch([]*node.Op{op}, whole) }
+
+// Batch is like [Writer.Command] for a result of [NextBatch].
+func (w *Writer) Batch(ops []*node.Op, whole bool) []any {
+	s := Of(ops[0])
 	w.args = w.args[:0]
 	if whole {
-		w.add("eval", s.Text, nil)
+		w.add("eval", s.Text)
 	} else {
-		w.add("evalsha", s.Digest, nil)
+		w.addInterned("evalsha", s.Digest)
 	}
-	s.keys(op, w)
-	w.args[2] = len(w.args) - 3
-	s.args(op, w)
+	w.add(nil) // for endKeys
+	if s == batch {
+		w.addBatch(ops)
+	} else {
+		s.keys(ops[0], w)
+		w.endKeys()
+		s.args(ops[0], w)
+	}
 	return w.args
+}
+
+// endKeys declares everything that follows the script so far as its keys.
+func (w *Writer) endKeys() { w.args[2] = len(w.args) - 3 }
+
+// addInterned is add for the few strings that recur in a client's commands. It allocates their interface values once.
+func (w *Writer) addInterned(values ...string) {
+	if w.boxed == nil {
+		w.boxed = map[string]any{}
+	}
+	for _, s := range values {
+		arg, ok := w.boxed[s]
+		if !ok {
+			arg = s
+			w.boxed[s] = arg
+		}
+		w.add(arg)
+	}
 }
 
 func (w *Writer) add(args ...any) { w.args = append(w.args, args...) }
 
 // Split returns the keys and arguments that a command gives to its script.
 func Split(command []any) (keys, args []any) {
-	n, _ := command[2].(int) // set by Command
+	n, _ := command[2].(int) // set by endKeys
 	return command[3 : 3+n], command[3+n:]
 }

@@ -1,0 +1,146 @@
+package script
+
+import "github.com/redquorum/locks/internal/node"
+
+// maxBatch bounds the operations of a batch, so that it blocks a master for about a millisecond if all are contended.
+const maxBatch = 32
+
+// The number of keys at the start of a row.
+const (
+	acquireKeys = 7
+	releaseKeys = 4
+)
+
+var batch = fromText(
+	asFunction("acquire", scripts[node.Mutex][node.Acquire])+asFunction("release", scripts[node.Mutex][node.Release])+
+		read("clock fence last mutex/number mutex/batch"), nil, nil)
+
+// asFunction turns a script into a Lua function of its keys and arguments.
+func asFunction(name string, s *Script) string {
+	return "local function " + name + "(KEYS, ARGV)\n" + s.Text + "end\n"
+}
+
+// isBatchable reports whether mutex/batch.lua can express op: the first attempt at a plain mutex, or its release.
+func isBatchable(op *node.Op) bool {
+	if op.Primitive != node.Mutex || len(op.Keys) != 1 || op.Long || op.Mark > 0 || op.MarkAlways {
+		return false
+	}
+	switch t := op.Ticket; op.Kind {
+	case node.Acquire:
+		return op.Replaces == "" && !op.Fair && (t == nil || t.New && !t.Fair && t.Number == 0) &&
+			(op.Stays == op.TTL || !op.Guard.IsOn())
+	case node.Release:
+		return t == nil && op.Rest == 0 && !op.Withdraw
+	default:
+		return false
+	}
+}
+
+// NextBatch returns the longest prefix of ops that one script call can run, which is at least one operation. The names
+// in a batch are distinct, so the order within it does not matter. They may be in different slots.
+func NextBatch(ops []*node.Op) []*node.Op {
+	ops = ops[:min(len(ops), maxBatch)]
+	for i, op := range ops {
+		if !isBatchable(op) || !fits(op, ops[:i]) {
+			return ops[:max(i, 1)]
+		}
+	}
+	return ops
+}
+
+// fits reports whether op has another name than the others, and agrees with them on the arguments that they share.
+func fits(op *node.Op, others []*node.Op) bool {
+	for _, other := range others {
+		if op.Keys[0].Lock == other.Keys[0].Lock || op.Guard != other.Guard ||
+			op.Ticket != nil && other.Ticket != nil && op.Ticket.Channel != other.Ticket.Channel {
+			return false
+		}
+	}
+	return true
+}
+
+// rowOf returns the keys and arguments of op, in the order of the columns of mutex/batch.lua.
+func rowOf(op *node.Op) []any {
+	k := &op.Keys[0]
+	if op.Kind == node.Release {
+		return []any{k.Lock, k.Next, k.Line, k.Seats, op.Holder}
+	}
+	var waiter string
+	if op.Ticket != nil {
+		waiter = op.Ticket.Waiter
+	}
+	return []any{
+		k.Fence, k.Gone(op.Holder), k.Next, k.Copies, k.Lock, k.Line, k.Seats,
+		op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), waiter,
+	}
+}
+
+// addBatch appends the keys and arguments of mutex/batch.lua.
+func (w *Writer) addBatch(ops []*node.Op) {
+	acquires, releases := make([][]any, 0, maxBatch), make([][]any, 0, maxBatch)
+	var channel string
+	for _, op := range ops {
+		if row := op.Args(rowOf); op.Kind == node.Acquire {
+			acquires = append(acquires, row)
+		} else {
+			releases = append(releases, row)
+		}
+		if op.Ticket != nil {
+			channel = op.Ticket.Channel
+		}
+	}
+	if len(acquires) > 0 {
+		memory(ops[0], w)
+	}
+	w.addColumns(acquires, 0, acquireKeys)
+	w.addColumns(releases, 0, releaseKeys)
+	w.endKeys()
+	w.add(len(acquires), len(releases))
+	if len(acquires) > 0 {
+		w.addInterned(terms(ops[0]), channel)
+		w.addColumns(acquires, acquireKeys, len(acquires[0]))
+	}
+	w.addColumns(releases, releaseKeys, releaseKeys+1)
+}
+
+func (w *Writer) addColumns(rows [][]any, from, to int) {
+	for column := from; column < to; column++ {
+		for _, row := range rows {
+			w.args = append(w.args, row[column])
+		}
+	}
+}
+
+// opError is the error reply to one operation of a batch.
+type opError string
+
+func (e opError) Error() string { return string(e) }
+
+// RedisError marks it as an error reply of the server.
+func (opError) RedisError() {}
+
+// DecodeBatch appends to votes one vote for each of ops, from the reply to [Writer.Batch]. failed returns the vote of
+// an operation whose reply is an error.
+func DecodeBatch(votes []node.Vote, ops []*node.Op, reply any, failed func(error) node.Vote) []node.Vote {
+	if len(ops) == 1 {
+		return append(votes, Decode(ops[0], reply))
+	}
+	var next [node.Release + 1]int // by kind: the index of the next reply
+	for _, op := range ops {
+		if op.Kind == node.Acquire {
+			next[node.Release]++
+		}
+	}
+	replies, _ := reply.([]any)
+	for _, op := range ops {
+		if len(replies) != len(ops) {
+			votes = append(votes, unexpected(op, reply))
+		} else if text, isError := replies[next[op.Kind]].(string); isError {
+			votes = append(votes, failed(opError(text)))
+		} else {
+			votes = append(votes, Decode(op, replies[next[op.Kind]]))
+		}
+		next[op.Kind]++
+	}
+	return votes
+}

@@ -1,0 +1,97 @@
+-- Acquires and releases mutexes of distinct names: see batch.go. It completes only the operations that nothing stands in
+-- the way of. All others go to the functions acquire and release, which are acquire.lua and release.lua.
+--
+-- KEYS with terms, the record,   ARGV[1] number of acquires
+-- its :last and :asked           ARGV[2] number of releases
+--                                If there are acquires:
+--                                ARGV[3] terms of the restart guard, see record.lua; '': it is off
+--                                ARGV[4] channel of the waiters' client
+--
+-- The columns of the acquires follow, then those of the releases. A column has one element for each operation, and is
+-- named by its offset: the lock of operation i is KEYS[locks + i].
+--
+-- Replies  a list of the replies to the acquires, then to the releases, in which an error is a string. A batch of one
+--          has the reply of its operation.
+
+local KEYS, ARGV, call = KEYS, ARGV, redis.call
+local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[2])
+local alone = acquires + releases == 1
+local keysRead, argsRead = 0, 2
+local replies = {}
+
+-- delegate runs acquire or release so that an error fails no other operation.
+local function delegate(script, keys, args)
+  if alone then
+    return script(keys, args)
+  end
+  local _, reply = pcall(script, keys, args)
+  return type(reply) == 'table' and reply.err or reply
+end
+
+-- Acquires come first, because a server that is out of memory would accept them after a DEL.
+if acquires > 0 then
+  local n, terms, channel = acquires, ARGV[3], ARGV[4]
+  local guarded = terms ~= ''
+  local counters = guarded and 3 or 0
+  local tombstones, reservations, copies = counters + n, counters + 2 * n, counters + 3 * n
+  local locks, lines, seats = counters + 4 * n, counters + 5 * n, counters + 6 * n
+  local holders, ttls, stamps, counterTTLs, waiters = 4, 4 + n, 4 + 2 * n, 4 + 3 * n, 4 + 4 * n
+  keysRead, argsRead = seats + n, waiters + n
+
+  local values = call('MGET', unpack(KEYS, 1, counters + n))
+  if not guarded or values[1] and #values[1] <= 40 then -- a record that is only an id: no quarantine
+    local allClear = call('EXISTS', unpack(KEYS, tombstones + 1, copies + n)) == 0
+    local now, micros = clock()
+    local longest
+    for i = 1, n do
+      local ttl = ARGV[ttls + i]
+      local clear = allClear or call('EXISTS', KEYS[tombstones + i], KEYS[reservations + i], KEYS[copies + i]) == 0
+      local set = clear and redis.pcall('SET', KEYS[locks + i], ARGV[holders + i], 'NX', 'PX', ttl)
+      if set and not set.err then
+        local number, value = nextNumber(tonumber(values[counters + i]) or 0, ARGV[stamps + i], micros)
+        keep(KEYS[counters + i], value, ARGV[counterTTLs + i])
+        replies[i] = number
+        if not longest or ttl ~= longest and tonumber(ttl) > tonumber(longest) then
+          longest = ttl
+        end
+      end
+    end
+    if guarded and longest then
+      note(KEYS[2], values[2], now, longest) -- before acquire, which may change that value
+    end
+  end
+
+  for i = 1, n do
+    if not replies[i] then
+      local keys = {KEYS[tombstones + i], KEYS[counters + i], KEYS[reservations + i], KEYS[locks + i], KEYS[lines + i],
+        KEYS[seats + i], KEYS[copies + i]}
+      replies[i] = delegate(acquire, guarded and {KEYS[1], KEYS[2], KEYS[3], unpack(keys)} or keys,
+        {ARGV[holders + i], '1', ARGV[ttls + i], ARGV[stamps + i], ARGV[counterTTLs + i], terms, ARGV[ttls + i],
+          'U', ARGV[waiters + i], 'new', '0', channel})
+    end
+  end
+end
+
+if releases > 0 then
+  local n = releases
+  local locks, reservations, lines, seats = keysRead, keysRead + n, keysRead + 2 * n, keysRead + 3 * n
+  local holders = argsRead
+
+  local values = call('MGET', unpack(KEYS, locks + 1, locks + n))
+  local noWaiters = call('EXISTS', unpack(KEYS, lines + 1, lines + n)) == 0
+  local freed = {}
+  for i = 1, n do
+    if values[i] == ARGV[holders + i] and (noWaiters or n > 1 and call('EXISTS', KEYS[lines + i]) == 0) then
+      freed[#freed + 1] = KEYS[locks + i]
+      replies[acquires + i] = 1
+    else
+      local keys = {KEYS[locks + i], KEYS[reservations + i], KEYS[lines + i], KEYS[seats + i]}
+      replies[acquires + i] = delegate(release, keys, {ARGV[holders + i], '1', '0', '0', '0', '0'})
+    end
+  end
+  if #freed > 0 then
+    call('DEL', unpack(freed))
+  end
+end
+
+return alone and replies[1] or replies

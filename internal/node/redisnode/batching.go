@@ -12,7 +12,7 @@ const (
 	// shardProbes is how many random slots must lead to one server for an endpoint to count as unsharded.
 	shardProbes = 64
 	// probeAfter is how many batches a connection forgoes before the probes are worth their cost.
-	probeAfter = 256
+	probeAfter = 16
 	// batchPause is how long a connection sends no batches after one was rejected.
 	batchPause = time.Minute
 )

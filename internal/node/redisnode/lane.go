@@ -112,7 +112,7 @@ func (l *lane) run() {
 			l.wire.sendAgain()
 		case l.failover && l.followMaster():
 		default:
-			if len(l.batch) > 1 { // otherwise the last caller was alone, and this one may be too
+			if len(l.batch) > 1 || len(l.wire.flight) > 1 { // otherwise the last caller was alone, and this one may be too
 				l.gather()
 			}
 			l.send(false)

@@ -94,12 +94,13 @@ func TestALostScriptInTheMiddleOfABatchLeavesNoOrphan(t *testing.T) {
 	}
 	w := newWire(n.lane, c)
 	defer w.close()
-	s.DB.ScriptLoad(t.Context(), script.Of(op(node.Release, "x", "a")).Text) // the server knows the release, but not the acquire
 	a := newAnswers()
 	batch := []*node.Call{
 		call(a, node.Acquire, "x", "a"), call(a, node.Release, "x", "a"),
 		call(a, node.Acquire, "y", "b"), call(a, node.Release, "y", "b"),
 	}
+	batch[1].Op.Withdraw, batch[3].Op.Withdraw = true, true
+	s.DB.ScriptLoad(t.Context(), script.Of(batch[1].Op).Text) // the server knows the rollback, but not the acquire
 	w.send(batch, false)
 	w.sendAgain()
 	for i, c := range a.calls {

@@ -1,6 +1,10 @@
 package script
 
-import "github.com/redquorum/locks/internal/node"
+import (
+	"strconv"
+
+	"github.com/redquorum/locks/internal/node"
+)
 
 // maxBatch bounds the operations of a batch, so that it blocks a master for about a millisecond if all are contended.
 const maxBatch = 32
@@ -27,7 +31,7 @@ func isBatchable(op *node.Op) bool {
 	}
 	switch t := op.Ticket; op.Kind {
 	case node.Acquire:
-		return op.Replaces == "" && !op.Fair && (t == nil || t.New && !t.Fair && t.Number == 0) &&
+		return op.Replaces == "" && !op.Fair && (t == nil || t.New && !t.Fair && t.Number == 0 && t.Waiter == op.Holder) &&
 			(op.Stays == op.TTL || !op.Guard.IsOn())
 	case node.Release:
 		return t == nil && op.Rest == 0 && !op.Withdraw
@@ -65,14 +69,12 @@ func rowOf(op *node.Op) []any {
 	if op.Kind == node.Release {
 		return []any{k.Lock, k.Next, k.Line, k.Seats, op.Holder}
 	}
-	var waiter string
+	options := strconv.AppendInt(make([]byte, 0, 64), op.TTL.Milliseconds(), 10)
+	options = strconv.AppendInt(append(options, ' '), op.Retain.Milliseconds(), 10)
 	if op.Ticket != nil {
-		waiter = op.Ticket.Waiter
+		options = append(options, " W"...)
 	}
-	return []any{
-		k.Fence, k.Gone(op.Holder), k.Next, k.Copies, k.Lock, k.Line, k.Seats,
-		op.Holder, op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), waiter,
-	}
+	return []any{k.Fence, k.Gone(op.Holder), k.Next, k.Copies, k.Lock, k.Line, k.Seats, op.Holder, op.Floor, string(options)}
 }
 
 // addBatch appends the keys and arguments of mutex/batch.lua.

@@ -9,12 +9,17 @@ const (
 	lua        = "internal/node/script/lua/"
 	connect    = "internal/node/redisnode/connect.go"
 	waitq      = "internal/waitq/"
+	batchLua   = lua + "mutex/batch.lua"
+	batchGo    = "internal/node/script/batch.go"
+	batching   = "internal/node/redisnode/batching.go"
 	wire       = "internal/node/redisnode/wire.go"
 )
 
 var (
-	edges  = test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")
-	growth = test("./internal/node/redisnode", "TestScripts_CostIsIndependentOfQueueLength")
+	edges       = test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")
+	batches     = test("./internal/node/memnode", "TestBatch_MatchesGeneralScripts")
+	wireBatches = test("./internal/node/redisnode", "TestWireBatch_.*")
+	growth      = test("./internal/node/redisnode", "TestScripts_CostIsIndependentOfQueueLength")
 )
 
 // mutants are the faults, by what they break.
@@ -40,10 +45,10 @@ var mutants = []mutant{
 	{"a skipped number is given out twice", lua + "single/issued.lua", "number, number) == 1", "number, number)", edges},
 	{"a mutex's number counts as skipped", lua + "single/issued.lua", "redis.call('DEL', issued)", "", edges},
 	{"shared holders outbid each other", lua + "single/raise.lua", "not takeSkipped(ARGV[5])", "true", test("./redlock", "TestSharedLocks_NoRefusalWhileThereIsRoom")},
-	{"a counter that was lost begins at 1", lua + "mutex/acquire.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
+	{"a counter that was lost begins at 1", lua + "mutex/number.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
 
 	// Messages that arrive late, and locks that must not stay.
-	{"a release leaves no mark for a late acquire", lua + "mutex/release.lua", "if ARGV[4] ~= '0' and", "if ARGV[4] == '' and", schedules(500)},
+	{"a release leaves no mark for a late acquire", lua + "mutex/release.lua", "if tombstoneTTL ~= '0' and", "if false and", schedules(500)},
 	{"an attempt that was lost is not withdrawn", acquire, "c.Withdraw(0)\n", "", schedules(100)},
 	{"a withdrawal is not repeated", withdraw, "case !debts.add(w):", "case true:\n\t\te.add(-1)\n\tcase !debts.add(w):", schedules(500)},
 	{"all attempts of a wait have one holder id", "redlock/acquire.go", `		w.Prepare(&req)
@@ -112,7 +117,7 @@ var mutants = []mutant{
 		schedules(100)},
 	{"quarantine: slow rounds always count", "internal/quorum/overlap.go", "return Most(twice)", "return true",
 		test("./redlock", "TestSlowRound_LostGrantDoesNotCount")},
-	{"quarantine: a script uses an undeclared key", lua + "mutex/acquire_waiting.lua", "asked = KEYS[3]", "asked = KEYS[3] .. '2'",
+	{"quarantine: a script uses an undeclared key", lua + "mutex/grant.lua", "asked = KEYS[3]", "asked = KEYS[3] .. '2'",
 		schedules(100)},
 
 	// Long locks.
@@ -176,8 +181,8 @@ var mutants = []mutant{
 	{"a waiter is not woken", waitq + "notifier.go", "w.onMessage(master)", "_ = w", schedules(100)},
 	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
 	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./internal/node/memnode", "TestQueue_NumbersExceedRemovedTickets")},
-	{"a refused group notes its rival under all names", lua + "mutex/acquire_waiting.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
-	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire_waiting.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},
+	{"a refused group notes its rival under all names", lua + "mutex/acquire.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
+	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},
 
 	// Availability.
 	{"a try gives up after a split vote", "redlock/try.go", "if res.Split() {\n\t\treturn false", "if res.Split() {\n\t\treturn true", schedules(500)},
@@ -199,6 +204,22 @@ var mutants = []mutant{
 	{"load: parked waiters never move up", waitq + "backlog.go", "b.entries[maxPolling-1].promote(pollDelay)", "", test("./redlock", "TestWaiters_ParkedOnesNoticeExpiry")},
 	{"load: parked waiters block a minority", waitq + "backlog.go", "!wait().Unreachable()", "true", test("./redlock", "TestWaiters_ParkedOnesDequeueWithoutQuorum")},
 	{"load: one name fills the client", "internal/quorum/admission.go", "!req.Fair && ", "", test("./redlock", "TestAcquire_CrowdedNameDelaysNoOther")},
+
+	// Batches.
+	{"batch: it ignores tombstones", batchLua, "tombstones + 1, copies + n", "reservations + 1, copies + n", batches},
+	{"batch: it ignores reservations", batchLua, "KEYS[reservations + i], KEYS[copies + i]) == 0", "KEYS[copies + i]) == 0", batches},
+	{"batch: it ignores copies", batchLua, "tombstones + 1, copies + n", "tombstones + 1, reservations + n", schedules(500)},
+	{"batch: it ignores a quarantine", batchLua, " and #values[1] <= 40", "", batches},
+	{"batch: it notes only its first TTL", batchLua, "tonumber(ttl) > tonumber(longest)", "false", batches},
+	{"batch: all acquires get the first one's options", batchLua, "ARGV[options + i] ~= parsed", "not parsed", batches},
+	{"batch: all acquires use the first counter", batchLua, "values[counters + i]", "values[counters + 1]", batches},
+	{"batch: a refused acquire leaves no ticket", batchLua, "waits == 'W'", "false", batches},
+	{"batch: a release does not compare the holder", batchLua, "values[i] == ARGV[holders + i]", "values[i]", batches},
+	{"batch: only its first release wakes waiters", batchLua, "lines + 1, lines + n", "lines + 1, lines + 1", batches},
+	{"batch: it reorders operations on one name", batchGo, "op.Keys[0].Lock == other.Keys[0].Lock || ", "", batches},
+	{"batch: an error aborts the script", batchLua, "if alone then", "if true then", wireBatches},
+	{"batch: a forbidden key fails the others", wire, "noScript || len(calls) > 1", "noScript", wireBatches},
+	{"batch: a sharding proxy gets batches", batching, `p.server == "" || p.server == v.Memory.Record`, "true", wireBatches},
 
 	// Turns.
 	{"a caller that backs off keeps its turn", waitq + "ticket.go", "w.passTurn()", "",

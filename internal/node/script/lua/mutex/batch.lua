@@ -8,7 +8,8 @@
 --                                ARGV[4] channel of the waiters' client
 --
 -- The columns of the acquires follow, then those of the releases. A column has one element for each operation, and is
--- named by its offset: the lock of operation i is KEYS[locks + i].
+-- named by its offset: the lock of operation i is KEYS[locks + i]. Every argument costs time, so the options of an
+-- acquire are one: 'TTL COUNTERTTL' in ms, followed by ' W' if a refusal leaves a new ticket under the holder's id.
 --
 -- Replies  a list of the replies to the acquires, then to the releases, in which an error is a string. A batch of one
 --          has the reply of its operation.
@@ -18,6 +19,7 @@ local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[2])
 local alone = acquires + releases == 1
 local keysRead, argsRead = 0, 2
 local replies = {}
+local optionsPattern = '^(%d+) (%d+) ?(W?)$'
 
 -- delegate runs acquire or release so that an error fails no other operation.
 local function delegate(script, keys, args)
@@ -35,21 +37,24 @@ if acquires > 0 then
   local counters = guarded and 3 or 0
   local tombstones, reservations, copies = counters + n, counters + 2 * n, counters + 3 * n
   local locks, lines, seats = counters + 4 * n, counters + 5 * n, counters + 6 * n
-  local holders, ttls, stamps, counterTTLs, waiters = 4, 4 + n, 4 + 2 * n, 4 + 3 * n, 4 + 4 * n
-  keysRead, argsRead = seats + n, waiters + n
+  local holders, stamps, options = 4, 4 + n, 4 + 2 * n
+  keysRead, argsRead = seats + n, options + n
 
   local values = call('MGET', unpack(KEYS, 1, counters + n))
   if not guarded or values[1] and #values[1] <= 40 then -- a record that is only an id: no quarantine
     local allClear = call('EXISTS', unpack(KEYS, tombstones + 1, copies + n)) == 0
     local now, micros = clock()
-    local longest
+    local longest, parsed, ttl, counterTTL
     for i = 1, n do
-      local ttl = ARGV[ttls + i]
+      if ARGV[options + i] ~= parsed then
+        parsed = ARGV[options + i]
+        ttl, counterTTL = string.match(parsed, optionsPattern)
+      end
       local clear = allClear or call('EXISTS', KEYS[tombstones + i], KEYS[reservations + i], KEYS[copies + i]) == 0
       local set = clear and redis.pcall('SET', KEYS[locks + i], ARGV[holders + i], 'NX', 'PX', ttl)
       if set and not set.err then
         local number, value = nextNumber(tonumber(values[counters + i]) or 0, ARGV[stamps + i], micros)
-        keep(KEYS[counters + i], value, ARGV[counterTTLs + i])
+        keep(KEYS[counters + i], value, counterTTL)
         replies[i] = number
         if not longest or ttl ~= longest and tonumber(ttl) > tonumber(longest) then
           longest = ttl
@@ -63,11 +68,11 @@ if acquires > 0 then
 
   for i = 1, n do
     if not replies[i] then
+      local holder, ttl, counterTTL, waits = ARGV[holders + i], string.match(ARGV[options + i], optionsPattern)
       local keys = {KEYS[tombstones + i], KEYS[counters + i], KEYS[reservations + i], KEYS[locks + i], KEYS[lines + i],
         KEYS[seats + i], KEYS[copies + i]}
       replies[i] = delegate(acquire, guarded and {KEYS[1], KEYS[2], KEYS[3], unpack(keys)} or keys,
-        {ARGV[holders + i], '1', ARGV[ttls + i], ARGV[stamps + i], ARGV[counterTTLs + i], terms, ARGV[ttls + i],
-          'U', ARGV[waiters + i], 'new', '0', channel})
+        {holder, '1', ttl, ARGV[stamps + i], counterTTL, terms, ttl, 'U', waits == 'W' and holder or '', 'new', '0', channel})
     end
   end
 end

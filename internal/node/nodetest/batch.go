@@ -1,0 +1,66 @@
+package nodetest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// Batches checks that batching changes no result. send gives random mutex operations to p.A in batches, and returns
+// their votes. p.B runs the same operations one by one, with the general scripts.
+func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint64, steps int) {
+	t.Helper()
+	a, b := listen(t, p.A), listen(t, p.B)
+	s := newSequence(seed)
+	for step := range steps {
+		if step%100 == 0 {
+			p.Forget()
+		}
+		if step%100 == 0 || step%100 == 10 { // begins a quarantine, and ends it
+			for i, n := range []node.Node{p.A, p.B} {
+				check := &node.Op{Kind: node.Check, Guard: guard, Seen: s.records[i], Floor: p.Now().UnixMicro()}
+				s.records[i] = Ask(n, check).Memory.Record
+			}
+		}
+		ops := s.batch(p.Now())
+		for i, va := range send(ops) {
+			general := *ops[i]
+			general.MarkAlways = true // has no effect without Mark, but is never batched
+			vb := Ask(p.B, &general)
+			if problem := differ(ops[i], va, vb); problem != "" {
+				t.Fatalf("seed %d, step %d: %s\n%+v\nbatch: %+v\nalone: %+v", seed, step, problem, *ops[i], va, vb)
+			}
+		}
+		check := &node.Op{Kind: node.Check, Guard: guard, Floor: p.Now().UnixMicro()}
+		if ma, mb := Ask(p.A, check).Memory, Ask(p.B, check).Memory; ma.Left != mb.Left || ma.Longest != mb.Longest {
+			t.Fatalf("seed %d, step %d: RECORD:last differs\nbatch: %+v\nalone: %+v", seed, step, ma, mb)
+		}
+		compareCalls(t, p, a, b)
+		if s.rng.IntN(4) == 0 {
+			p.Pass(pick(s.rng, s.while(), 2*long))
+		}
+	}
+}
+
+// batch returns acquires and releases of mutexes, most of which can be batched.
+func (s *sequence) batch(now time.Time) []*node.Op {
+	ops := make([]*node.Op, 1+s.rng.IntN(2*names))
+	g := pick(s.rng, nil, guard, guard)
+	for i := range ops {
+		name, ttl := s.rng.IntN(names), pick(s.rng, short, long)
+		op := &node.Op{
+			Kind: pick(s.rng, node.Acquire, node.Release), Keys: s.keys[name : name+1], Holder: fmt.Sprint("holder-", s.rng.IntN(2)),
+			TTL: ttl, Stays: ttl, Floor: s.stamp(now), Retain: pick(s.rng, 0, short, long, long), Guard: g,
+		}
+		switch {
+		case op.Kind == node.Release && s.rng.IntN(10) == 0:
+			op.Mark, op.MarkAlways = short, true
+		case op.Kind == node.Acquire && s.rng.IntN(2) == 0:
+			op.Ticket = &node.Ticket{Waiter: op.Holder, Channel: pick(s.rng, channels[0], channels[0], channels[1]), New: true}
+		}
+		ops[i] = op
+	}
+	return ops
+}

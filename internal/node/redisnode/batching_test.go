@@ -54,8 +54,8 @@ func wantVotes(t *testing.T, votes []node.Vote, want ...string) {
 	}
 }
 
-func acquireOf(name string) *node.Op { return op(node.Acquire, name, "h") }
-func releaseOf(name string) *node.Op { return op(node.Release, name, "h") }
+func acquireOf(name string) *node.Op { return op(node.Acquire, name, "holder of "+name) }
+func releaseOf(name string) *node.Op { return op(node.Release, name, "holder of "+name) }
 
 func TestConformance_Batches(t *testing.T) {
 	mem := memnode.New("memnode", limit)

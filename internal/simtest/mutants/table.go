@@ -208,11 +208,12 @@ var mutants = []mutant{
 	// Batches.
 	{"batch: it ignores tombstones", batchLua, "tombstones + 1, copies + n", "reservations + 1, copies + n", batches},
 	{"batch: it ignores reservations", batchLua, "KEYS[reservations + i], KEYS[copies + i]) == 0", "KEYS[copies + i]) == 0", batches},
-	{"batch: it ignores copies", batchLua, "tombstones + 1, copies + n", "tombstones + 1, reservations + n", schedules(500)},
+	{"batch: it ignores copies", batchLua, "tombstones + 1, copies + n", "tombstones + 1, reservations + n", wireBatches},
 	{"batch: it ignores a quarantine", batchLua, " and #values[1] <= 40", "", batches},
 	{"batch: it notes only its first TTL", batchLua, "tonumber(ttl) > tonumber(longest)", "false", batches},
 	{"batch: all acquires get the first one's options", batchLua, "ARGV[options + i] ~= parsed", "not parsed", batches},
 	{"batch: all acquires use the first counter", batchLua, "values[counters + i]", "values[counters + 1]", batches},
+	{"batch: it shortens the life of a counter", batchLua, "not counter)", "true)", batches},
 	{"batch: a refused acquire leaves no ticket", batchLua, "waits == 'W'", "false", batches},
 	{"batch: a release does not compare the holder", batchLua, "values[i] == ARGV[holders + i]", "values[i]", batches},
 	{"batch: only its first release wakes waiters", batchLua, "lines + 1, lines + n", "lines + 1, lines + 1", batches},

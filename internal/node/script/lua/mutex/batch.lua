@@ -53,8 +53,9 @@ if acquires > 0 then
       local clear = allClear or call('EXISTS', KEYS[tombstones + i], KEYS[reservations + i], KEYS[copies + i]) == 0
       local set = clear and redis.pcall('SET', KEYS[locks + i], ARGV[holders + i], 'NX', 'PX', ttl)
       if set and not set.err then
-        local number, value = nextNumber(tonumber(values[counters + i]) or 0, ARGV[stamps + i], micros)
-        keep(KEYS[counters + i], value, counterTTL)
+        local counter = values[counters + i]
+        local number, value = nextNumber(tonumber(counter) or 0, ARGV[stamps + i], micros)
+        keep(KEYS[counters + i], value, counterTTL, not counter)
         replies[i] = number
         if not longest or ttl ~= longest and tonumber(ttl) > tonumber(longest) then
           longest = ttl

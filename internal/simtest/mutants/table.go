@@ -126,7 +126,7 @@ var mutants = []mutant{
 	{"long lock: a late release leaves copies", withdraw, "\tw.releaseCopies()", "", test("./redlock", "TestLongLock_LateReleaseRemovesCopies")},
 	{"long lock: one failing source stops the copy", "internal/quorum/copy.go", "witnesses < Size(len(states))", "witnesses >= 0", test("./redlock", "TestLongLock_FailingSourceIsSkipped")},
 	{"long lock: a repair counts as a second grant", "internal/quorum/overlap.go", "o.granted[i] == setter", "o.granted[i] != nil", test("./redlock", "TestSlowRound_RepairIsNoSecondGrant")},
-	{"quarantine: a slow acquire keeps its first token", acquire, "grants.granted != nil", "false", test("./redlock", "TestSlowRound_TokenExceedsThatOfOvertakingRival")},
+	{"quarantine: a slow acquire keeps its first token", "internal/quorum/overlap.go", "c.raiseToken(ctx, c.token+1, nil, start)", "res", test("./redlock", "TestSlowRound_TokenExceedsThatOfOvertakingRival")},
 	{"long lock: it is not copied", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed < 0",
 		schedules(500)},
 	{"long lock: it is not copied in the fallback", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed > 0 && !e.guard.IsLong(states[dst].Ago)",

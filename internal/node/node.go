@@ -165,6 +165,7 @@ type Op struct {
 	// because of this attempt.
 	Withdraw bool
 
-	// Cache, if set, lets the nodes share the arguments that they build. A modified copy of the Op must not keep it.
+	// Cache, if set, lets the nodes share the arguments that they build. They do not depend on Guard or Long;
+	// a copy that differs in anything else must not keep it.
 	Cache *ArgCache
 }

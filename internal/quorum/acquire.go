@@ -34,10 +34,10 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		a, res = c.settleSlot(ctx, a, res, start)
 	}
 	if res.Won() {
-		res = c.settleToken(ctx, a.round, res, start)
+		res = c.settleToken(ctx, &a.round, res, start)
 	}
 	if res.Won() && e.isSlow(start) {
-		res = c.confirmSlowAcquire(ctx, a.round, res, start)
+		res = c.confirmSlowAcquire(ctx, &a.round, res, start)
 	}
 	if res.Won() {
 		res = e.timed(res, req.TTL, start)
@@ -80,13 +80,14 @@ func (e *Engine) timed(res Result, ttl time.Duration, start drift.Instant) Resul
 // acquisition is an acquire under way. Once the claim is held, it cleans up on every node that has answered something
 // else, even if that answer comes late.
 type acquisition struct {
-	*round
+	round
 	claim *Claim
 }
 
 // put sends an acquire to every node.
 func (c *Claim) put(op *node.Op) *acquisition {
-	a := &acquisition{c.engine.newRound(), c}
+	a := &acquisition{c.engine.makeRound(), c}
+	op.Cache = &a.args
 	if op.Replaces == "" { // a takeover cannot be retried, so it awaits every vote that can decide it
 		a.acquire = op
 	}
@@ -165,7 +166,7 @@ func (c *Claim) tidy(i int, v node.Vote) {
 // them different slots. Then it asks for each of these slots in turn, with at most as many rounds as there are nodes.
 // It also tries slots that slower nodes have granted in the meantime.
 func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
-	slot, nodes := nextOffer(first.round, nil)
+	slot, nodes := nextOffer(&first.round, nil)
 	if nodes >= Size(len(c.traces)) {
 		c.slot = slot
 		return first, res
@@ -186,7 +187,7 @@ func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, 
 			return a, res
 		}
 		tried = append(tried, slot)
-		if slot, nodes = nextOffer(first.round, tried); nodes == 0 || res.Interrupted || c.engine.validity(c.req.TTL, start) <= 0 {
+		if slot, nodes = nextOffer(&first.round, tried); nodes == 0 || res.Interrupted || c.engine.validity(c.req.TTL, start) <= 0 {
 			break
 		}
 	}

@@ -32,9 +32,12 @@ type round struct {
 // ErrNotAwaited is the error of a node that had not answered when the round was decided.
 var ErrNotAwaited = errors.New("its answer was not needed")
 
-func (e *Engine) newRound() *round {
+func (e *Engine) newRound() *round { return new(e.makeRound()) }
+
+// makeRound is newRound for a round that is part of a larger allocation.
+func (e *Engine) makeRound() round {
 	n := len(e.nodes)
-	return &round{engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), missing: ErrNotAwaited}
+	return round{engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), missing: ErrNotAwaited}
 }
 
 // ask sends op to node i. The answer goes to the receiver to.

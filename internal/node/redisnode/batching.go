@@ -30,6 +30,15 @@ type batchPolicy struct {
 	matches     int         // probes that have reached this server
 }
 
+// checksSlots reports whether the server behind c is known or likely to reject keys of different slots.
+func checksSlots(c conn) bool {
+	if own, ok := c.(*nodeConn); ok {
+		return own.node.SlotMode() != NoSlots
+	}
+	_, usersClient := c.(*pipeline)
+	return usersClient
+}
+
 // allows reports whether a batch of operations with this guard may be sent now.
 func (p *batchPolicy) allows(guard *node.Guard) bool {
 	if p.put == nil {

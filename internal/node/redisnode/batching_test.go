@@ -132,6 +132,15 @@ func TestWireBatch_ForbiddenKeyFailsOneOperation(t *testing.T) {
 	}
 }
 
+func TestWireBatch_NotSentToCluster(t *testing.T) {
+	servers, _ := redistest.StartCluster(t, 1)
+	w := batchingWire(t, &redis.Options{Addr: servers[0].Addr})
+	wantVotes(t, sendAll(w, acquireOf("a"), acquireOf("b")), "granted", "granted")
+	if !w.policy.pausedUntil.IsZero() {
+		t.Error("a batch was sent and rejected")
+	}
+}
+
 func TestWireBatch_MalformedReplyGrantsNothing(t *testing.T) {
 	for _, reply := range []string{":1", "*1\r\n:1", "*3\r\n:1\r\n:1\r\n:1", "*2\r\n:1\r\n:0"} {
 		synctest.Test(t, func(t *testing.T) {

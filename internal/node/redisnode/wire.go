@@ -57,7 +57,7 @@ type sentCall struct {
 
 func newWire(l *lane, c conn) *wire {
 	w := &wire{lane: l, conn: c, flight: make(chan sentCall, maxFlight)}
-	if _, slotted := c.(*pipeline); !slotted {
+	if !checksSlots(c) {
 		w.policy.put = l.put
 	}
 	w.reader.Go(w.read)
@@ -78,7 +78,7 @@ func (w *wire) send(calls []*node.Call, whole bool) {
 	w.pending.Add(len(calls))
 	w.ops = w.ops[:0]
 	for _, c := range calls {
-		w.ops = append(w.ops, c.Op)
+		w.ops = append(w.ops, adapt(w.conn, c.Op))
 	}
 	for sent := 0; sent < len(calls); {
 		batch := script.NextBatch(w.ops[sent:])

@@ -220,6 +220,7 @@ var mutants = []mutant{
 	{"batch: it reorders operations on one name", batchGo, "op.Keys[0].Lock == other.Keys[0].Lock || ", "", batches},
 	{"batch: an error aborts the script", batchLua, "if alone then", "if true then", wireBatches},
 	{"batch: a forbidden key fails the others", wire, "noScript || len(calls) > 1", "noScript", wireBatches},
+	{"batch: a cluster gets batches", wire, "!checksSlots(c)", "true", wireBatches},
 	{"batch: a sharding proxy gets batches", batching, `p.server == "" || p.server == v.Memory.Record`, "true", wireBatches},
 
 	// Turns.

@@ -132,6 +132,19 @@ func TestWireBatch_ForbiddenKeyFailsOneOperation(t *testing.T) {
 	}
 }
 
+// The server lacks the script of the rollback, so it first refuses the acquire behind it.
+func TestWire_ResentAcquireRemovesItsTicket(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	w := batchingWire(t, &redis.Options{Addr: s.Addr})
+	sendAll(w, acquireOf("a"))
+	rollback, next := releaseOf("a"), op(node.Acquire, "a", "next")
+	rollback.Withdraw, next.Ticket = true, &node.Ticket{Waiter: "next", Channel: "c", New: true}
+	wantVotes(t, sendAll(w, rollback, next), "granted", "granted")
+	if queues := s.Keys("*:line"); len(queues) > 0 {
+		t.Errorf("a ticket is left in %q", queues)
+	}
+}
+
 func TestWireBatch_NotSentToCluster(t *testing.T) {
 	servers, _ := redistest.StartCluster(t, 1)
 	w := batchingWire(t, &redis.Options{Addr: servers[0].Addr})

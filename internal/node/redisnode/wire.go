@@ -243,6 +243,9 @@ func (w *wire) give(c *node.Call, v node.Vote, resend bool) {
 		return
 	}
 	op := c.Op
+	if v.Ticket > 0 && op.Ticket != nil && op.Ticket.New {
+		c.Op = withStoredTicket(*op)
+	}
 	if v.Verdict == node.Granted {
 		if op.Kind == node.Acquire {
 			w.cancelResends(op.Holder)
@@ -255,6 +258,15 @@ func (w *wire) give(c *node.Call, v node.Vote, resend bool) {
 	}
 	w.stale.Store(true)
 	w.lane.wake()
+}
+
+// withStoredTicket returns op for a server that has its ticket. A grant does not remove a ticket that counts as new,
+// which would then block other waiters until it expires.
+func withStoredTicket(op node.Op) *node.Op {
+	ticket := *op.Ticket
+	ticket.New = false
+	op.Ticket, op.Cache = &ticket, nil
+	return &op
 }
 
 // cancelResends refuses the acquires of holder that wait to be sent again. A later one was granted, and they would move its

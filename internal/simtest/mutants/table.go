@@ -70,6 +70,7 @@ var mutants = []mutant{
 	{"a master that reads nothing holds up the lane", wire, "if len(w.flight) == 1 {", "if false {", test("./internal/node/redisnode", "TestACallToAServerThatReadsNothingIsGivenUp")},
 	{"a release is sent again before its acquire", wire, "len(w.again) == 0 && ", "", test("./internal/node/redisnode", "TestALostScriptInTheMiddleOfABatchLeavesNoOrphan")},
 	{"a resent acquire moves a granted permit", wire, "w.cancelResends(op.Holder)", "", test("./internal/node/redisnode", "TestWire_DoesNotResendSupersededAcquire")},
+	{"a resent acquire leaves its ticket", wire, "ticket.New = false", "", test("./internal/node/redisnode", "TestWire_ResentAcquireRemovesItsTicket")},
 	{"a full queue counts as a fault of the master", "redlock/health.go", "errors.Is(v.Err, node.ErrFull)", "errors.Is(v.Err, context.Canceled)", test("./redlock", "TestAFullQueueIsNoSickMaster")},
 
 	// Nodes that forget locks.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
 )
 
 // mishap is what goes wrong with a batch.
@@ -135,12 +134,18 @@ func (b *batch) arrive() {
 
 // execute runs a batch on the master, without a pause between the operations.
 func (b *batch) execute(calls []sent) []node.Vote {
-	votes := make([]node.Vote, len(calls))
+	ops := make([]*node.Op, len(calls))
 	for i := range calls {
 		op := *calls[i].op
 		op.Floor = cmp.Or(op.Floor, b.clock.Now().Wall.UnixMicro()) // for the handshake after a restart
-		votes[i] = nodetest.Ask(b.conn, &op)
-		b.net.log.voted(b.link, b.limit-b.net.plan.timeout(), calls[i].op, votes[i])
+		ops[i] = &op
+	}
+	votes := make([]node.Vote, 0, len(calls))
+	for len(votes) < len(calls) {
+		for _, v := range b.conn.RunBatch(ops[len(votes):]) {
+			b.net.log.voted(b.link, b.limit-b.net.plan.timeout(), calls[len(votes)].op, v)
+			votes = append(votes, v)
+		}
 	}
 	return votes
 }

@@ -178,7 +178,7 @@ type line struct {
 	*session
 }
 
-func newLine(s *session) *line { return &line{redigo.NewConn(steady{s.Conn}, 0, 0), s} }
+func newLine(s *session) *line { return &line{newBufferedConn(steady{s.Conn}), s} }
 
 // Receive returns a reply as go-redis would: texts are strings, and an error of the server is a redis.Error.
 func (l *line) Receive() (any, error) {

@@ -177,6 +177,20 @@ func TestResume_RemovesCopiesOfLongLock(t *testing.T) {
 	})
 }
 
+func TestResume_StopsReleasingAfterTTL(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		c := w.client()
+		c.lines[0].meddle(cut)
+		release(t, wantResume(t, c.Mutex("a"), mustDetach(t, acquire(t, c.Mutex("a"))), nil))
+		time.Sleep(2 * ttl)
+		before := len(c.sent(node.Release))
+		time.Sleep(ttl)
+		if more := len(c.sent(node.Release)) - before; before == 0 || more > 0 {
+			t.Errorf("%d releases to the failed master, then %d more", before, more)
+		}
+	})
+}
+
 func TestResume_InvalidHandle(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		c := w.client()

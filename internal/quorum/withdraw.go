@@ -193,7 +193,7 @@ func (w *withdrawal) expired(now time.Time) bool {
 		return false
 	}
 	doubts, _ := w.claim.traces[w.node].count()
-	return doubts == 0 || !w.mute
+	return doubts == 0 || !w.mute || w.claim.foreign
 }
 
 // again repeats the release.

@@ -16,8 +16,16 @@ import (
 	"github.com/redquorum/locks/internal/redistest"
 )
 
-// batchingWire returns a connection that sends batches without probing first.
+// batchingWire returns a connection to a master that votes.
 func batchingWire(t *testing.T, opt *redis.Options) *wire {
+	t.Helper()
+	w := openWire(t, opt)
+	seen := sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard})[0].Memory.Record
+	sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard, Seen: seen})
+	return w
+}
+
+func openWire(t *testing.T, opt *redis.Options) *wire {
 	t.Helper()
 	n := new(Fleet).Open(opt.Addr, opt, limit)
 	c, err := n.login(t.Context())
@@ -25,7 +33,6 @@ func batchingWire(t *testing.T, opt *redis.Options) *wire {
 		t.Fatal(err)
 	}
 	w := newWire(n.lane, c)
-	w.policy.matches = shardProbes
 	t.Cleanup(w.close)
 	return w
 }
@@ -54,14 +61,22 @@ func wantVotes(t *testing.T, votes []node.Vote, want ...string) {
 	}
 }
 
-func acquireOf(name string) *node.Op { return op(node.Acquire, name, "holder of "+name) }
-func releaseOf(name string) *node.Op { return op(node.Release, name, "holder of "+name) }
+var batchGuard = node.NewGuard("lock", time.Hour)
+
+func guardedOp(kind node.Kind, name string) *node.Op {
+	o := op(kind, name, "holder of "+name)
+	o.Guard, o.Stays = batchGuard, o.TTL
+	return o
+}
+
+func acquireOf(name string) *node.Op { return guardedOp(node.Acquire, name) }
+func releaseOf(name string) *node.Op { return guardedOp(node.Release, name) }
 
 func TestConformance_Batches(t *testing.T) {
 	mem := memnode.New("memnode", limit)
 	mem.ClockRate(0)
 	s, clock := redistest.StartStill(t, mem.Now())
-	w := batchingWire(t, &redis.Options{Addr: s.Addr})
+	w := openWire(t, &redis.Options{Addr: s.Addr})
 	rollback := releaseOf("x")
 	rollback.Withdraw = true
 	sendAll(w, releaseOf("x"), rollback) // loads the scripts, as a replay would run operations twice
@@ -106,7 +121,7 @@ func TestWireBatch_WrongTypeFailsOneOperation(t *testing.T) {
 		t.Errorf("the errors are not permanent: %+v", votes)
 	}
 	wantVotes(t, sendAll(w, releaseOf("b"), releaseOf("d"), releaseOf("a")), "WRONGTYPE", "WRONGTYPE", "granted")
-	if !w.policy.allows(nil) {
+	if w.rejectedAt.Load() != nil {
 		t.Error("a batch failed as a whole")
 	}
 }
@@ -149,7 +164,7 @@ func TestWireBatch_NotSentToCluster(t *testing.T) {
 	servers, _ := redistest.StartCluster(t, 1)
 	w := batchingWire(t, &redis.Options{Addr: servers[0].Addr})
 	wantVotes(t, sendAll(w, acquireOf("a"), acquireOf("b")), "granted", "granted")
-	if !w.policy.pausedUntil.IsZero() {
+	if w.rejectedAt.Load() != nil {
 		t.Error("a batch was sent and rejected")
 	}
 }
@@ -159,43 +174,9 @@ func TestWireBatch_MalformedReplyGrantsNothing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, server := pipe(t)
 			defer w.close()
-			w.policy.matches = shardProbes
 			go func() { _, _ = io.Copy(io.Discard, server) }()
 			time.AfterFunc(time.Millisecond, func() { _, _ = io.WriteString(server, reply+"\r\n") })
 			wantVotes(t, sendAll(w, acquireOf("a"), acquireOf("b")), "unexpected reply", "unexpected reply")
 		})
 	}
-}
-
-func TestWireBatch_NeedsGuardOrOneShard(t *testing.T) {
-	for _, shards := range [][]*memnode.Master{{memnode.NewMaster("a")}, {memnode.NewMaster("a"), memnode.NewMaster("b")}} {
-		probed := map[string]bool{}
-		p := batchPolicy{put: func(c *node.Call) {
-			probed[c.Op.Guard.Record] = true
-			c.Answer(shards[len(probed)%len(shards)].Run(c.Op))
-		}}
-		if !p.allows(node.NewGuard("lock", time.Minute)) {
-			t.Error("no batches with the restart guard")
-		}
-		for range probeAfter {
-			if p.allows(nil) {
-				t.Fatal("a batch was allowed before the probes")
-			}
-		}
-		if got := p.allows(nil); got != (len(shards) == 1) {
-			t.Errorf("%d shards: allows returns %v", len(shards), got)
-		}
-	}
-}
-
-func TestWireBatch_ResumesAfterPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := batchPolicy{put: func(*node.Call) {}, matches: shardProbes}
-		p.pause()
-		during := p.allows(nil)
-		time.Sleep(batchPause)
-		if after := p.allows(nil); during || !after {
-			t.Errorf("allows returns %v during the pause and %v after it", during, after)
-		}
-	})
 }

@@ -61,6 +61,9 @@ func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, cros
 		n.slotMode.Store(int32(NoSlots))
 		return nil
 	}
+	if n.SlotMode() == AllSlots { // a sample could hang on a shard that is down
+		return nil
+	}
 	p := conn.Pipeline()
 	for i := range slotSamples {
 		probeKeys(ctx, p, f.sampleKey(i))
@@ -70,7 +73,8 @@ func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, cros
 		n.slotMode.Store(int32(SomeSlots))
 		return nil
 	}
-	if _, permanent := fromServer(err); err != nil && !permanent {
+	served := slices.ContainsFunc(replies, func(c redis.Cmder) bool { return c.Err() == nil })
+	if answered, permanent := fromServer(err); err != nil && (!answered || !served && !permanent) {
 		return err
 	}
 	n.slotMode.Store(int32(AllSlots))

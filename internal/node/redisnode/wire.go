@@ -16,6 +16,9 @@ import (
 // doubt.
 const maxFlight = 256
 
+// batchPause is how long a connection sends no batches after one was rejected.
+const batchPause = time.Minute
+
 // conn is a connection. One goroutine may send while another one receives.
 type conn interface {
 	Send(command string, args ...any) error // may only fill a buffer
@@ -34,7 +37,6 @@ type wire struct {
 	conn   conn
 	writer script.Writer
 	reader sync.WaitGroup
-	policy batchPolicy
 	ops    []*node.Op // scratch space of send
 
 	flight  chan sentCall  // the calls that were sent, in order
@@ -43,6 +45,8 @@ type wire struct {
 
 	spent atomic.Bool // the connection must be replaced
 	stale atomic.Bool // there are calls in again
+
+	rejectedAt atomic.Pointer[time.Time] // when the server last rejected a batch as a whole
 
 	// The reader owns these while calls are in flight:
 	again    []*node.Call // to send again, because the server lacked a script or rejected a batch
@@ -57,9 +61,6 @@ type sentCall struct {
 
 func newWire(l *lane, c conn) *wire {
 	w := &wire{lane: l, conn: c, flight: make(chan sentCall, maxFlight)}
-	if !checksSlots(c) {
-		w.policy.put = l.put
-	}
 	w.reader.Go(w.read)
 	return w
 }
@@ -82,14 +83,11 @@ func (w *wire) send(calls []*node.Call, whole bool) {
 	}
 	for sent := 0; sent < len(calls); {
 		batch := script.NextBatch(w.ops[sent:])
-		size := len(batch)
-		if size > 1 && !w.policy.allows(batch[0].Guard) {
-			size = 1
+		if at := w.rejectedAt.Load(); at != nil && time.Since(*at) < batchPause {
+			batch = batch[:1]
 		}
-		for ops := range slices.Chunk(batch, size) {
-			w.write(w.writer.Batch(ops, whole), calls[sent:sent+size])
-			sent += size
-		}
+		w.write(w.writer.Batch(batch, whole), calls[sent:sent+len(batch)])
+		sent += len(batch)
 	}
 	clear(w.ops)
 	_ = w.conn.Flush()
@@ -215,7 +213,7 @@ func (w *wire) reject(calls []*node.Call, err error) {
 	if noScript {
 		w.noScript = true
 	} else if len(calls) > 1 {
-		w.policy.pause()
+		w.rejectedAt.Store(new(time.Now()))
 	}
 	v := w.failed(err)
 	for _, c := range calls {

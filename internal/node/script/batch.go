@@ -41,11 +41,14 @@ func isBatchable(op *node.Op) bool {
 }
 
 // NextBatch returns the longest prefix of ops that one script call can run, which is at least one operation. The names
-// in a batch are distinct, so the order within it does not matter. They may be in different slots.
+// in a batch are distinct, so the order within it does not matter.
+//
+// Only operations with the restart guard share a call, as they mix hash slots anyway. Without it the master may be a
+// cluster, or a proxy that would run the whole batch on the shard of its first key.
 func NextBatch(ops []*node.Op) []*node.Op {
 	ops = ops[:min(len(ops), maxBatch)]
 	for i, op := range ops {
-		if !isBatchable(op) || !fits(op, ops[:i]) {
+		if !op.Guard.IsOn() || !isBatchable(op) || !fits(op, ops[:i]) {
 			return ops[:max(i, 1)]
 		}
 	}

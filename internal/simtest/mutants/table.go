@@ -11,7 +11,6 @@ const (
 	waitq      = "internal/waitq/"
 	batchLua   = lua + "mutex/batch.lua"
 	batchGo    = "internal/node/script/batch.go"
-	batching   = "internal/node/redisnode/batching.go"
 	wire       = "internal/node/redisnode/wire.go"
 )
 
@@ -127,6 +126,8 @@ var mutants = []mutant{
 	{"long lock: a late release leaves copies", withdraw, "\tw.releaseCopies()", "", test("./redlock", "TestLongLock_LateReleaseRemovesCopies")},
 	{"long lock: one failing source stops the copy", "internal/quorum/copy.go", "witnesses < Size(len(states))", "witnesses >= 0", test("./redlock", "TestLongLock_FailingSourceIsSkipped")},
 	{"long lock: a repair counts as a second grant", "internal/quorum/overlap.go", "o.granted[i] == setter", "o.granted[i] != nil", test("./redlock", "TestSlowRound_RepairIsNoSecondGrant")},
+	{"quarantine: a reloaded permit confirms", "internal/quorum/overlap.go", "c.primitive != node.Semaphore", "c != nil", test("./redlock", "TestSlowRound_ReloadedPermitDoesNotConfirm")},
+	{"quarantine: a reloaded hold gets a token", lua + "single/raise.lua", "if KEYS[9] and", "if false and", test("./redlock", "TestQuarantine_RefusesRaiseOfSharedToken")},
 	{"quarantine: a slow acquire keeps its first token", "internal/quorum/overlap.go", "c.raiseToken(ctx, c.token+1, nil, start)", "res", test("./redlock", "TestSlowRound_TokenExceedsThatOfOvertakingRival")},
 	{"long lock: it is not copied", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed < 0",
 		schedules(500)},
@@ -200,6 +201,9 @@ var mutants = []mutant{
 	// Load.
 	{"load: a semaphore walks its whole queue", lua + "single/semaphore.lua", "place == maxVisits", "false", growth},
 	{"load: every reader searches the whole queue", lua + "single/reader.lua", "last and overdue == 0", "false", growth},
+	{"queue: tickets expire at the in-flight limit", waitq + "waiter.go", "req.OnAdmit = func() { backlogs.unpark(e) }", "backlogs.unpark(e)", test("./redlock", "TestWaiters_KeepTicketAtInFlightLimit")},
+	{"queue: a full master drops tickets", lua + "renew.lua", "redis.call('ZREM', KEYS[1], '')", "", test("./internal/node/redisnode", "TestQueue_RenewsTicketsWhenOutOfMemory")},
+	{"queue: readers pass an old writer", lua + "single/reader.lua", "mode == 'W' and 0 or ", "", test("./internal/node/redisnode", "TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease")},
 	{"load: every waiter polls", waitq + "backlog.go", "maxPolling = 8", "maxPolling = 800", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
 	{"load: parked tickets expire", waitq + "backlog.go", "b.timer.Reset(heartbeatInterval)", "", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
 	{"load: parked waiters never move up", waitq + "backlog.go", "b.entries[maxPolling-1].promote(pollDelay)", "", test("./redlock", "TestWaiters_ParkedOnesNoticeExpiry")},
@@ -221,8 +225,14 @@ var mutants = []mutant{
 	{"batch: it reorders operations on one name", batchGo, "op.Keys[0].Lock == other.Keys[0].Lock || ", "", batches},
 	{"batch: an error aborts the script", batchLua, "if alone then", "if true then", wireBatches},
 	{"batch: a forbidden key fails the others", wire, "noScript || len(calls) > 1", "noScript", wireBatches},
-	{"batch: a cluster gets batches", wire, "!checksSlots(c)", "true", wireBatches},
-	{"batch: a sharding proxy gets batches", batching, `p.server == "" || p.server == v.Memory.Record`, "true", wireBatches},
+	{"batch: a cluster gets batches", batchGo, "!op.Guard.IsOn() || !isBatchable", "!isBatchable", wireBatches},
+
+	// Handover.
+	{"resume: it takes any lock", lua + "mutex/resume.lua", "other ~= detached and other ~= holder", "false", schedules(500)},
+	{"resume: it takes a free lock", lua + "mutex/resume.lua", "other ~= detached and", "other and other ~= detached and", schedules(500)},
+	{"resume: it leaves no tombstone", lua + "mutex/resume.lua", "'PX', tombstoneTTL", "'PX', 1", test("./redlock", "TestResume_DelayedRepairDoesNotRenewHandle")},
+	{"resume: copies stay", "internal/quorum/handover.go", "foreign: true,", "", test("./redlock", "TestResume_RemovesCopiesOfLongLock")},
+	{"resume: releases are retried forever", withdraw, " || w.claim.foreign", "", test("./redlock", "TestResume_StopsReleasingAfterTTL")},
 
 	// Turns.
 	{"a caller that backs off keeps its turn", waitq + "ticket.go", "w.passTurn()", "",

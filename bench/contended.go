@@ -161,11 +161,13 @@ func takeTurns(ctx context.Context, peers []peer, d time.Duration) (*turns, erro
 	t := &turns{by: make([]int, len(peers)), waits: make([][]time.Duration, len(peers)), gaps: make([]time.Duration, 0, 4096)}
 	turning, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
+	ctx, abort := context.WithTimeout(ctx, d+patience) // a canceled call of redsync would leave its lock behind
+	defer abort()
 	var g errgroup.Group
 	for i, p := range peers {
 		g.Go(func() error {
 			for turning.Err() == nil {
-				if err := t.take(turning, i, p); err != nil {
+				if err := t.take(ctx, i, p); err != nil {
 					return err
 				}
 			}

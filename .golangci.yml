@@ -69,7 +69,7 @@ linters:
 
   exclusions:
     rules:
-      - path: &tests (_test\.go$|^internal/([a-z]+/)*[a-z]+test/|^integration/internal/)
+      - path: &tests (_test\.go$|^internal/testsupport/|^integration/internal/)
         linters: [forbidigo, funlen, gocognit, gosec, perfsprint, unparam]
       - {path: *tests, linters: [revive], text: file-length-limit}
       - {path: *tests, linters: [errcheck], text: \.Close}

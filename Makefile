@@ -82,11 +82,11 @@ soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in eve
 # Each of the five primitives gets a fifth of the schedules.
 .PHONY: sim
 sim: ## Play SEEDS (15000) random schedules against simulated masters (SIMFLAGS='-seed 7')
-	@go test ./internal/simtest -run '^TestSimulation$$' -timeout 0 -seed 0 -seeds $$(($(SEEDS) / 5)) $(SIMFLAGS)
+	@go test ./internal/testsupport/simtest -run '^TestSimulation$$' -timeout 0 -seed 0 -seeds $$(($(SEEDS) / 5)) $(SIMFLAGS)
 
 .PHONY: mutants
 mutants: ## Put faults into a copy of the source, and check that the tests find each of them
-	@go run ./internal/simtest/mutants
+	@go run ./internal/testsupport/mutants
 
 .PHONY: lint
 lint: $(GOLANGCI) $(ACTIONLINT) .bin/releases/$(LINT_BASE) ## Lint all modules and workflows, and check every go.mod

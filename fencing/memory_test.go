@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 )
 
 func TestMemoryGuard(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 const (
 	module      = "github.com/redquorum/locks"
-	testSupport = `internal/(\w+/)*\w+test/`
+	testSupport = `internal/testsupport/`
 	testFiles   = `.*_test\.go$`
 	tests       = testFiles + `|testing/masters/|` + testSupport
 )

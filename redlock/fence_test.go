@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 	"github.com/redquorum/locks/redlock"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/redlock"
 )
 

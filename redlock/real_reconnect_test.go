@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/drift"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // expiringConn fails on its first write after the epoch has changed, like one that a load balancer has forgotten.

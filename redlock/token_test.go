@@ -9,7 +9,7 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/redlock"
 )
 

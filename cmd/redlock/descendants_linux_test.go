@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // timeout(1) moves its step to a new process group.

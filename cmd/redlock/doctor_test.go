@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // runDoctor runs redlock doctor against urls.

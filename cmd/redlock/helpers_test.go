@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestRun_Semaphore(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // I4, CLI-01: a command that ignores SIGTERM is killed before the last renewal expires on the masters. A busy machine

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/fencing/httpguard"
-	"github.com/redquorum/locks/internal/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 )
 
 // serve sends a request with the given header values through the middleware to a handler that responds with 204.

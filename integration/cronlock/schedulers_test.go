@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/robfig/cron/v3"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
 	"github.com/redquorum/locks/testing/fakelock"

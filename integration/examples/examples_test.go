@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/integration/internal/postgres"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/integration/internal/masters"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // A master that was replaced may learn of this late, or never if the Sentinel cannot reach it. Locks must not stay

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestMariaDB(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/fencing/redisguard"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/fencing/redisguard"
-	"github.com/redquorum/locks/internal/fencingtest"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestRedis(t *testing.T) {

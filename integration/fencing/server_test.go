@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/integration/internal/masters"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 const (

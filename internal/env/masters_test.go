@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestMasters_URLPasswordWins(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
-	"github.com/redquorum/locks/internal/node/nodetest"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

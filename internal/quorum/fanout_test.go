@@ -9,7 +9,7 @@ import (
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
 // served is a node whose goroutine answers, like that of a lane.

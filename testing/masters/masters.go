@@ -5,7 +5,7 @@ package masters
 import (
 	"testing"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // Start starts n independent redis-server processes on free local ports, without persistence, and waits until they are

@@ -8,7 +8,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // the driver "mysql"
 
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // Start starts a new server, on a socket in a temporary folder. It returns how to connect: a string for the driver

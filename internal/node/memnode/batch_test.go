@@ -7,7 +7,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
-	"github.com/redquorum/locks/internal/node/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
 func TestBatch_MatchesGeneralScripts(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
-	"github.com/redquorum/locks/internal/node/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

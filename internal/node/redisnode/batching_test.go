@@ -12,8 +12,8 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
-	"github.com/redquorum/locks/internal/node/nodetest"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // batchingWire returns a connection to a master that votes.

@@ -20,7 +20,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // tokens provides passwords that are renewed.

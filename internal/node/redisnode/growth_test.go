@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // Every waiter can get the lock, and they come in the worst order: last first. The server's clock stands still, so no

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/nodetest"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // readerOp returns a step of a waiting reader.

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/redquorum/locks/internal/node/memnode"
-	"github.com/redquorum/locks/internal/node/nodetest"
 	"github.com/redquorum/locks/internal/node/redisnode"
-	"github.com/redquorum/locks/internal/redistest"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/redquorum/locks/internal/simtest"
+	"github.com/redquorum/locks/internal/testsupport/simtest"
 )
 
 var (
@@ -42,7 +42,7 @@ func TestSimulation(t *testing.T) {
 				p := simtest.Draw(kind, seed+i)
 				if h := simtest.Run(t, p); len(h.Wrongs()) > 0 {
 					failed.Store(true)
-					t.Errorf("schedule %d: %s\nagain: go test ./internal/simtest -run TestSimulation/%s -seeds 1 -seed %d", i+1, h.Wrongs()[0], kind, p.Seed)
+					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d", i+1, h.Wrongs()[0], kind, p.Seed)
 					explain(t, p, h)
 					return
 				}

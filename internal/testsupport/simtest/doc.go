@@ -10,7 +10,7 @@
 // assumptions.go.
 //
 //	make sim SEEDS=20000                                       # new schedules, a fifth for each kind
-//	go test ./internal/simtest -run Simulation/rw -seeds 1 -seed 42 -out /tmp   # one of them again
+//	go test ./internal/testsupport/simtest -run Simulation/rw -seeds 1 -seed 42 -out /tmp   # one of them again
 //	make mutants                                               # do the tests find faults?
 //
 // If a schedule fails, simtest looks for the shortest one that fails in the same way, and prints it as a timeline:

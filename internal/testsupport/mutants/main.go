@@ -52,7 +52,7 @@ func (f finder) String() string {
 // args returns the arguments for go test.
 func (f finder) args(seed uint64) []string {
 	if f.schedules > 0 {
-		return []string{"./internal/simtest", "-run", "^TestSimulation$/" + f.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(f.schedules)}
+		return []string{"./internal/testsupport/simtest", "-run", "^TestSimulation$/" + f.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(f.schedules)}
 	}
 	return []string{f.folder, "-run", f.tests}
 }

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
@@ -22,9 +20,7 @@ type Client struct {
 	engine   *quorum.Engine
 	clock    drift.Clock
 	chance   drift.Chance
-	servers  errgroup.Group     // one goroutine for each master
-	halt     context.CancelFunc // ends the servers
-	slotted  bool               // a master is a cluster: all keys of a script must be in the same slot
+	slotted  bool // a master is a cluster: all keys of a script must be in the same slot
 	agenda   agenda
 	pending  pendingWork
 	extender extender
@@ -40,20 +36,6 @@ type Client struct {
 	ended    chan struct{} // closed when Shutdown has ended
 }
 
-// NewOver returns a client for masters of this module's own. It is for testing/fakelock and redlock demo, whose masters
-// are in memory. You cannot call it: node.Node is internal. The client closes the masters.
-func NewOver(nodes []node.Node, clock drift.Clock, opts ...ClientOption) (*Client, error) {
-	config, err := newClientConfig("new", len(nodes), opts)
-	if err != nil {
-		return nil, err
-	}
-	if len(nodes) == 0 {
-		return nil, invalid("new", "", "no masters")
-	}
-	config.setGuard(len(nodes), false, 0)
-	return newClient(config, nodes, clock, false), nil
-}
-
 func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slotted bool) *Client {
 	if len(nodes)%2 == 0 {
 		config.log().Warn("redlock: the number of masters is even, so with one less just as many could fail", slog.Int("nodes", len(nodes)))
@@ -61,19 +43,14 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 	c := &Client{
 		journal: newJournal(config.log),
 		config:  config,
-		engine:  quorum.New(nodes, clock, config.driftFactor),
+		engine:  quorum.New(nodes, clock, config.rand, config.driftFactor),
 		clock:   clock,
-		chance:  drift.ChanceOf(clock),
+		chance:  config.rand,
 		slotted: slotted,
 		agenda:  agenda{clock: clock},
 		pending: pendingWork{running: map[*Lease]struct{}{}},
 		closed:  make(chan struct{}),
 		ended:   make(chan struct{}),
-	}
-	serving, halt := context.WithCancel(context.Background())
-	c.halt = halt
-	for _, n := range nodes {
-		c.servers.Go(func() error { return n.Serve(serving) })
 	}
 	c.waiters = waitq.New(waitq.Config{
 		Engine: c.engine, Prefix: config.prefix, Rand: c.chance, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
@@ -81,6 +58,7 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 	c.health = newHealth(c, len(nodes))
 	c.engine.Watch(c.health.hear)
 	c.engine.Guard(config.guard, config.timeout())
+	c.engine.Start()
 	for _, o := range config.observers {
 		c.Observe(o)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/goleak"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
 )
@@ -320,7 +321,7 @@ func TestCloseAfterALossLeavesNoGoroutineAndNoLock(t *testing.T) {
 func TestCloseWaitsForWhoServesTheNodes(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, w *world) {
 		n := &slowToEnd{line: &line{Node: w.nodes[0]}}
-		c, err := redlock.NewOver([]node.Node{n}, &jumper{})
+		c, err := bridge.Redlock.New([]node.Node{n}, &jumper{})
 		wantErr(t, err, nil)
 		wantTook(t, time.Second, func() { wantErr(t, c.Close(), errUncleanEnd) })
 		wantErr(t, c.Close(), nil)

@@ -23,12 +23,11 @@ func OpenEnv(opts ...ClientOption) (*Client, error) {
 	if len(s.URLs) == 0 {
 		return nil, invalid("open", "", "no masters: set %s to their URLs, separated by commas", env.Nodes)
 	}
-	return OpenWith(&s, opts...)
+	return openSettings(&s, opts...)
 }
 
-// OpenWith is OpenEnv with settings that were read before. It is for the command redlock, whose flags win over the
-// environment. You cannot call it: env.Settings is internal.
-func OpenWith(s *env.Settings, opts ...ClientOption) (*Client, error) {
+// openSettings applies s, and then opts.
+func openSettings(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	said := []ClientOption{
 		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, ownLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
 	}

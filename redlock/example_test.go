@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
@@ -16,7 +17,7 @@ import (
 // inMemory takes the place of redlock.Open, so that the examples need no Redis.
 func inMemory() *redlock.Client {
 	nodes := []node.Node{memnode.New("a", time.Second), memnode.New("b", time.Second), memnode.New("c", time.Second)}
-	client, err := redlock.NewOver(nodes, drift.Plain{})
+	client, err := bridge.Redlock.New(nodes, drift.Plain{})
 	if err != nil {
 		panic(err)
 	}

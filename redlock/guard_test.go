@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
@@ -450,7 +451,7 @@ func TestOptionsOfTheGuardThatAreNotAcceptable(t *testing.T) {
 		{one, redlock.WithRestartGuard(true), "needs more than one master"},
 		{three, redlock.WithMaxTTL(5), "WithMaxTTL(5ns)"},
 	} {
-		if _, err := redlock.NewOver(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
+		if _, err := bridge.Redlock.New(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
 			t.Errorf("%v, want %q", err, test.says)
 		}
 	}

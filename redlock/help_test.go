@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
@@ -94,7 +95,7 @@ func (w *world) open(clock drift.Clock, opts ...redlock.ClientOption) *peer {
 		nodes[i] = p.lines[i]
 	}
 	quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
-	c, err := redlock.NewOver(nodes, clock, slices.Concat([]redlock.ClientOption{quiet}, w.guard, opts)...)
+	c, err := bridge.Redlock.New(nodes, clock, slices.Concat([]redlock.ClientOption{quiet}, w.guard, opts)...)
 	if err != nil {
 		w.t.Fatal(err)
 	}

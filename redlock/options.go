@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
@@ -59,6 +60,7 @@ type Option interface {
 }
 
 type clientConfig struct {
+	rand        drift.Chance
 	lock        lockConfig
 	prefix      string
 	driftFactor float64
@@ -280,7 +282,7 @@ func (c *clientConfig) log() *slog.Logger { return cmp.Or(c.logger, slog.Default
 // newClientConfig applies opts to the defaults, and checks whether the result fits together and to the number of
 // masters.
 func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, error) {
-	c := &clientConfig{
+	c := &clientConfig{rand: rand.Int64N,
 		lock:        lockConfig{ttl: defaultTTL, fenceIdle: defaultFenceIdle},
 		prefix:      defaultPrefix,
 		driftFactor: defaultDriftFactor,

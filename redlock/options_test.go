@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
@@ -122,7 +123,7 @@ var badOptions = []struct {
 func TestOptionsThatAreNotAcceptableAreRefusedByNew(t *testing.T) {
 	for _, test := range badOptions {
 		t.Run(test.name, func(t *testing.T) {
-			_, err := redlock.NewOver(threeNodes(), drift.Plain{}, redlock.WithNodeTimeout(limit), test.opt)
+			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, redlock.WithNodeTimeout(limit), test.opt)
 			wantInvalid(t, err, test.says)
 		})
 	}
@@ -169,7 +170,7 @@ func TestOptionsOfAClientThatAreNotAcceptableAreRefused(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			_, err := redlock.NewOver(threeNodes(), drift.Plain{}, test.opts...)
+			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, test.opts...)
 			wantInvalid(t, err, test.says)
 		})
 	}
@@ -180,7 +181,7 @@ func TestNilOptionsDoNotPanic(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		for _, open := range []func() error{
 			func() error {
-				c, err := redlock.NewOver(threeNodes(), drift.Plain{}, nil)
+				c, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, nil)
 				if c != nil {
 					defer c.Close()
 				}
@@ -192,7 +193,7 @@ func TestNilOptionsDoNotPanic(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		c, err := redlock.NewOver(threeNodes(), drift.Plain{}, redlock.WithLogger(nil))
+		c, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, redlock.WithLogger(nil))
 		if err == nil {
 			defer c.Close()
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/redisnode"
@@ -54,7 +55,7 @@ func openOver(t testing.TB, servers []*redistest.Server, clock drift.Clock, conn
 		conn.Addr = s.Addr
 		nodes[i] = fleet.Open(s.Addr, &conn, slowest)
 	}
-	c, err := redlock.NewOver(nodes, clock, append([]redlock.ClientOption{unhurried}, opts...)...)
+	c, err := bridge.Redlock.New(nodes, clock, append([]redlock.ClientOption{unhurried}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,8 +55,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	c.drain(ctx)
 	errs = append(errs, c.pending.failedReleases()...)
 	c.waiters.Close()
-	c.halt()
-	errs = append(errs, c.servers.Wait())
+	errs = append(errs, c.engine.Stop())
 	c.part()
 	if err := errors.Join(errs...); err != nil {
 		return &Error{Op: "shutdown", causes: []error{err}, reason: "locks that were not released expire with their TTL"}

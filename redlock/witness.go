@@ -10,13 +10,6 @@ import (
 // witnessFunc is called when a call begins. The function that it returns is called when the call ends.
 type witnessFunc = func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))
 
-// WithWitness calls began before each call of a lock or lease. When the call has ended, it calls what began has
-// returned, with the new lease if there is one. It is for testing/fakelock. You cannot use it: witness.Call is
-// internal.
-func WithWitness(began func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))) ClientOption {
-	return clientOption(func(c *clientConfig) { c.witness = began })
-}
-
 // announce tells the witness, if there is one, that a call begins. ttl is that of the lease.
 func (t *target) announce(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
 	if t.client == nil || t.client.config == nil || t.client.config.witness == nil {

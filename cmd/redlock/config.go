@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
@@ -89,7 +90,7 @@ func (c *clientConfig) openClient(opts ...redlock.ClientOption) (*redlock.Client
 	if !c.wantsRestartGuard() {
 		s.MaxTTL = 0 // otherwise Health would report quarantines that do not apply
 	}
-	client, err := redlock.OpenWith(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
+	client, err := bridge.Redlock.Open(&s, append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 	if err != nil {
 		return nil, lockError(err, exitNotAcquired)
 	}

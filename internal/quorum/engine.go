@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
@@ -26,6 +28,9 @@ type Engine struct {
 	limit  time.Duration                         // for asking the nodes what they remember
 	watch  func(i int, k node.Kind, v node.Vote) // may be nil
 
+	workers     errgroup.Group // one for each node
+	stopWorkers context.CancelFunc
+
 	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
 
 	mu      sync.Mutex
@@ -37,11 +42,11 @@ type Engine struct {
 	draining chan struct{} // closed by Drain, so that nobody waits at a gate any more
 }
 
-// New returns an engine over nodes, which it does not own. For factor see drift.Validity.
-func New(nodes []node.Node, clock drift.Clock, factor float64) *Engine {
+// New returns an engine over nodes. For factor see drift.Validity.
+func New(nodes []node.Node, clock drift.Clock, rand drift.Chance, factor float64) *Engine {
 	draining := make(chan struct{})
 	e := &Engine{
-		nodes: nodes, clock: clock, chance: drift.ChanceOf(clock), factor: factor, debts: make([]debts, len(nodes)), busy: 1,
+		nodes: nodes, clock: clock, chance: rand, factor: factor, debts: make([]debts, len(nodes)), busy: 1,
 		coming: newAdmission(draining), going: newGate(draining), lining: newAdmission(draining), draining: draining, drained: make(chan struct{}),
 		unresponsive: make([]atomic.Bool, len(nodes)),
 	}
@@ -49,6 +54,21 @@ func New(nodes []node.Node, clock drift.Clock, factor float64) *Engine {
 		e.exits = append(e.exits, newGate(draining))
 	}
 	return e
+}
+
+// Start starts one worker for each node. Call it once, before the first operation.
+func (e *Engine) Start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	e.stopWorkers = cancel
+	for _, n := range e.nodes {
+		e.workers.Go(func() error { return n.Serve(ctx) })
+	}
+}
+
+// Stop stops the workers, which close their connections, and waits for them. Call [Engine.Drain] first.
+func (e *Engine) Stop() error {
+	e.stopWorkers()
+	return e.workers.Wait()
 }
 
 // Watch calls f with every answer of a node, and with the node's index. f must not block. Call Watch before the first

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -83,7 +84,7 @@ func puppets(n int) (ps []*puppet, e *quorum.Engine) {
 		p := &puppet{name: fmt.Sprint(i)}
 		ps, nodes[i] = append(ps, p), p
 	}
-	return ps, quorum.New(nodes, drift.Plain{}, 0.01)
+	return ps, quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 }
 
 func request(t *testing.T, holder string) quorum.Request {
@@ -501,7 +502,7 @@ func TestALeaseThatIsUsedUpWhileItIsAcquiredIsNone(t *testing.T) {
 			m.Delay(600 * time.Millisecond)
 			ms, nodes = append(ms, m), append(nodes, m)
 		}
-		e := quorum.New(nodes, drift.Plain{}, 0.01)
+		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		req := request(t, "a")
 		req.TTL, req.Limit = 500*time.Millisecond, time.Second
 		claim, res := e.Acquire(t.Context(), req)
@@ -524,7 +525,7 @@ func masters(n int) (ms []*memnode.Node, e *quorum.Engine) {
 		m := memnode.New(fmt.Sprint(i), limit)
 		ms, nodes = append(ms, m), append(nodes, m)
 	}
-	return ms, quorum.New(nodes, drift.Plain{}, 0.01)
+	return ms, quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 }
 
 func TestOnlyNodesThatLostTheLeaseAreRepairedAndOnlyByAQuorum(t *testing.T) {

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -50,7 +51,7 @@ func BenchmarkFanOut(b *testing.B) {
 			nodetest.Serve(b, s)
 			nodes[i] = s
 		}
-		e := New(nodes, drift.Plain{}, 0.01)
+		e := New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		op := &node.Op{Kind: node.Verify}
 		name := string(rune('0' + n))
 		b.Run("N="+name+"/counted by the node", func(b *testing.B) {

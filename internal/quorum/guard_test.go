@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,7 +32,7 @@ func TestACallerThatGivesUpLetsAllNewMastersIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
 		nodes := []node.Node{memnode.New("a", limit), busy{memnode.New("b", limit), giveUp}, busy{memnode.New("c", limit), giveUp}}
-		e := quorum.New(nodes, drift.Plain{}, 0.01)
+		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		e.Guard(node.NewGuard("lock", time.Minute), limit)
 		if _, res := e.Acquire(ctx, request(t, "a")); !res.VoteSoon() {
 			t.Fatalf("new masters have voted: %+v", res)

@@ -155,7 +155,7 @@ func runSchedule(t *testing.T, seed uint64) {
 	done := make(chan struct{})
 	for client := range running {
 		mine := rand.New(rand.NewPCG(seed, uint64(client)))
-		e := quorum.New(nodes, offClock(mine.Int64N(int64(4*time.Hour))-int64(2*time.Hour)), 0.01)
+		e := quorum.New(nodes, offClock(mine.Int64N(int64(4*time.Hour))-int64(2*time.Hour)), rand.Int64N, 0.01)
 		go func() {
 			defer func() { done <- struct{}{} }()
 			for try := range 12 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
@@ -80,7 +81,7 @@ func New(tb testing.TB, opts ...Option) *Fake {
 		f.nodes = append(f.nodes, n)
 		lines[i] = &conn{n.master.Connect(connTimeout), f}
 	}
-	client, err := redlock.NewOver(lines, drift.Plain{}, append(c.client, redlock.WithWitness(f.witness))...)
+	client, err := bridge.Redlock.New(lines, drift.Plain{}, append(c.client, bridge.Redlock.WithCallHook(f.witness))...)
 	if err != nil {
 		tb.Fatalf("fakelock: %v", err)
 	}

@@ -23,7 +23,7 @@ func (c *clock) Now() drift.Instant {
 // Since returns how long ago start was, by this clock.
 func (c *clock) Since(start drift.Instant) time.Duration { return c.Now().Wall.Sub(start.Wall) }
 
-// Int64N returns a random number: see drift.ChanceOf.
+// Int64N returns a random number.
 func (c *clock) Int64N(n int64) int64 {
 	return int64(mix(c.seed, uint64(time.Since(c.start)), uint64(n)) % uint64(n))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
 )
@@ -76,6 +77,7 @@ func (w *world) connect(t *testing.T, i int) {
 	}
 	opts := []redlock.ClientOption{
 		redlock.WithNodeTimeout(w.plan.timeout()), redlock.WithRestartGuard(w.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
+		bridge.Redlock.WithRand(own.Int64N),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
 	}
 	if w.plan.Guard {
@@ -85,7 +87,7 @@ func (w *world) connect(t *testing.T, i int) {
 	if w.plan.Idle > 0 {
 		opts = append(opts, redlock.WithFenceIdleTTL(w.plan.Idle))
 	}
-	c, err := redlock.NewOver(links, own, opts...)
+	c, err := bridge.Redlock.New(links, own, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/redlock"
@@ -56,7 +57,7 @@ func connect(masters []*memnode.Master, b bug) (*redlock.Client, error) {
 			nodes[i] = rewritingNode{nodes[i], b.rewrite}
 		}
 	}
-	return redlock.NewOver(nodes, b.clock,
+	return bridge.Redlock.New(nodes, b.clock,
 		redlock.WithTTL(ttl),
 		redlock.WithNodeTimeout(nodeTimeout),
 		redlock.WithWait(ttl/2), // then the worker tries another lock

@@ -1,0 +1,28 @@
+// Package bridge gives the other packages of this module access to unexported parts of package redlock.
+package bridge
+
+import (
+	"context"
+
+	"github.com/redquorum/locks/internal/bridge/link"
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/witness"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Redlock is the implementation in package redlock.
+var Redlock, _ = link.Internals.(Internals)
+
+// Internals are the constructors and options whose parameters have internal types.
+type Internals interface {
+	// New returns a client that serves and closes nodes.
+	New(nodes []node.Node, clock drift.Clock, opts ...redlock.ClientOption) (*redlock.Client, error)
+	// Open is [redlock.OpenEnv] with the given settings.
+	Open(s *env.Settings, opts ...redlock.ClientOption) (*redlock.Client, error)
+	// WithCallHook calls begin before each call on a lock or lease, and the function that it returns afterwards.
+	WithCallHook(begin func(context.Context, witness.Call) func(*redlock.Lease, error)) redlock.ClientOption
+	// WithRand replaces the source of jitter, so that a simulation is reproducible.
+	WithRand(r drift.Chance) redlock.ClientOption
+}

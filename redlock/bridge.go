@@ -1,0 +1,64 @@
+package redlock
+
+import (
+	"context"
+
+	"github.com/redquorum/locks/internal/bridge/link"
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/witness"
+)
+
+func init() { link.Internals = internals{} }
+
+// internals implements bridge.Internals.
+type internals struct{}
+
+func (internals) New(nodes []node.Node, clock drift.Clock, opts ...ClientOption) (*Client, error) {
+	config, err := newClientConfig("new", len(nodes), opts)
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) == 0 {
+		return nil, invalid("new", "", "no masters")
+	}
+	config.setGuard(len(nodes), false, 0)
+	return newClient(config, nodes, clock, false), nil
+}
+
+func (internals) Open(s *env.Settings, opts ...ClientOption) (*Client, error) {
+	return openSettings(s, opts...)
+}
+
+func (internals) WithCallHook(begin witnessFunc) ClientOption {
+	return clientOption(func(c *clientConfig) { c.witness = begin })
+}
+
+func (internals) WithRand(r drift.Chance) ClientOption {
+	return clientOption(func(c *clientConfig) { c.rand = r })
+}
+
+// NewOver returns a client over internal nodes.
+//
+// Deprecated: Its parameters are internal. Use [New], or package fakelock in tests.
+func NewOver(nodes []node.Node, clock drift.Clock, opts ...ClientOption) (*Client, error) {
+	return internals{}.New(nodes, clock, opts...)
+}
+
+// OpenWith is [OpenEnv] with internal settings.
+//
+// Deprecated: Use [Open] or [OpenEnv].
+func OpenWith(s *env.Settings, opts ...ClientOption) (*Client, error) {
+	if s == nil {
+		return nil, invalid("open", "", "the settings are nil: use Open or OpenEnv")
+	}
+	return openSettings(s, opts...)
+}
+
+// WithWitness sets an internal hook.
+//
+// Deprecated: Use [WithObserver], or package fakelock in tests.
+func WithWitness(began func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))) ClientOption {
+	return internals{}.WithCallHook(began)
+}

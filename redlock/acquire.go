@@ -18,7 +18,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 		c.end(nil, err)
 		return nil, err
 	}
-	defer t.client.engine.Leave()
+	defer t.client.engine.EndOp()
 	defer func() { c.end(lease, err) }() // before Leave, so that Shutdown waits until the observers know
 	if t.blockedBy(ownLeases(ctx), nil) {
 		return nil, t.fail(nil, ErrWouldDeadlock, ErrNotAcquired)
@@ -71,7 +71,7 @@ func (t *target) enter(ctx context.Context) error {
 		return t.fail(nil, ErrClosed)
 	case ctx.Err() != nil:
 		return t.fail(nil, causesOf(ctx)...)
-	case !t.client.engine.Enter():
+	case !t.client.engine.BeginOp():
 		return t.fail(nil, ErrClosed)
 	}
 	return nil
@@ -85,7 +85,7 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 	}
 	req := t.request()
 	req.Replaces = c.replaces
-	req.Holder = node.Labelled(holder.String(), t.client.config.label)
+	req.Holder = node.Labeled(holder.String(), t.client.config.label)
 	if w != nil {
 		w.Prepare(&req)
 	}
@@ -106,7 +106,7 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 		w.Acquired()
 	}
 	if !lease.enroll(c, res) { // the client was closed meanwhile
-		claim.Withdraw(0) // without a minimum hold, as nobody has held the lock
+		claim.ReleaseAsync(0) // without a minimum hold, as nobody has held the lock
 		return nil, res, t.fail(nil, ErrClosed)
 	}
 	return lease, res, nil

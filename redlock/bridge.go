@@ -35,7 +35,7 @@ func (internals) WithCallHook(begin witnessFunc) ClientOption {
 	return clientOption(func(c *clientConfig) { c.witness = begin })
 }
 
-func (internals) WithRand(r drift.Chance) ClientOption {
+func (internals) WithRand(r drift.Rand) ClientOption {
 	return clientOption(func(c *clientConfig) { c.rand = r })
 }
 

@@ -108,7 +108,7 @@ func (t *target) answers(res quorum.Result) []NodeVote {
 	}
 	votes := make([]NodeVote, 0, len(t.client.engine.Nodes()))
 	for i := range cap(votes) {
-		if v, answered := res.Answer(i); answered && (v.Fate != node.Unsent || v.Err != nil) { // otherwise the master was not asked
+		if v, answered := res.Vote(i); answered && (v.Delivery != node.Unsent || v.Err != nil) { // otherwise the master was not asked
 			votes = append(votes, t.nodeVote(i, v))
 		}
 	}
@@ -120,7 +120,7 @@ func (t *target) answers(res quorum.Result) []NodeVote {
 func (l *Lease) enroll(c *call, res quorum.Result) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.client.agenda.add(l, time.Now().Add(min(res.Left, l.firstDue()))) {
+	if !l.client.agenda.add(l, time.Now().Add(min(res.Remaining, l.firstDue()))) {
 		return false
 	}
 	c.won(l, res)

@@ -19,7 +19,7 @@ type Client struct {
 	config   *clientConfig
 	engine   *quorum.Engine
 	clock    drift.Clock
-	chance   drift.Chance
+	chance   drift.Rand
 	slotted  bool // a master is a cluster: all keys of a script must be in the same slot
 	agenda   agenda
 	pending  pendingWork
@@ -56,8 +56,8 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 		Engine: c.engine, Prefix: config.prefix, Rand: c.chance, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
 	})
 	c.health = newHealth(c, len(nodes))
-	c.engine.Watch(c.health.hear)
-	c.engine.Guard(config.guard, config.timeout())
+	c.engine.OnReply(c.health.hear)
+	c.engine.SetRestartGuard(config.guard, config.timeout())
 	c.engine.Start()
 	for _, o := range config.observers {
 		c.Observe(o)

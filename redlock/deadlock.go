@@ -71,9 +71,9 @@ func (t *target) blockedBy(leases []*Lease, votes []node.Vote) bool {
 func refusedFor(l *Lease, votes []node.Vote) bool {
 	named := make([]bool, len(votes))
 	for i, v := range votes {
-		named[i] = v.Reason == node.Held && v.Holder == l.holder && !v.More
+		named[i] = v.Reason == node.Held && v.Holder == l.holder && !v.Shared
 	}
-	return quorum.Most(named)
+	return quorum.HasMajority(named)
 }
 
 // excludes reports whether l must end before t can be acquired.

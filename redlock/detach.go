@@ -67,7 +67,7 @@ func (t *target) resume(ctx context.Context, handle string) (lease *Lease, err e
 		c.end(nil, err)
 		return nil, err
 	}
-	defer t.client.engine.Leave()
+	defer t.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
 	if *c.replaces, err = t.parseHandle(handle); err != nil {
 		return nil, err

@@ -200,8 +200,8 @@ func (t *target) nodeVotes(votes []node.Vote) []NodeVote {
 // the lock.
 func (t *target) nodeVote(i int, v node.Vote) NodeVote {
 	public := NodeVote{Node: t.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: reason(v), Err: v.Err}
-	if len(t.names) > 1 && v.Verdict == node.Refused && v.Which < len(t.names) {
-		public.Name = t.names[v.Which]
+	if len(t.names) > 1 && v.Verdict == node.Refused && v.NameIndex < len(t.names) {
+		public.Name = t.names[v.NameIndex]
 		public.Reason = fmt.Sprintf("%q is %s", public.Name, public.Reason)
 	}
 	return public
@@ -224,7 +224,7 @@ func (t *target) refused(votes []node.Vote) string {
 // reason says why a master refused.
 func reason(v node.Vote) string {
 	holder := cmp.Or(node.LabelOf(v.Holder), "somebody else")
-	if v.More {
+	if v.Shared {
 		holder += " and others"
 	}
 	switch {
@@ -240,7 +240,7 @@ func reason(v node.Vote) string {
 		return "not held"
 	case v.Reason == node.Ahead:
 		return "wanted by others ahead in line"
-	case v.Reason == node.Gone:
+	case v.Reason == node.Tombstoned:
 		return "already given up by this client"
 	default:
 		return "a greater fencing token is there"

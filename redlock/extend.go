@@ -144,7 +144,7 @@ func (l *Lease) expiry() (votes []node.Vote, causes []error) {
 func (l *Lease) shorten(ttl time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if span := l.client.engine.Span(ttl); span < l.span-l.client.clock.Since(l.start) {
+	if span := l.client.engine.MaxValidity(ttl); span < l.span-l.client.clock.Since(l.start) {
 		l.setDeadline(l.client.clock.Now(), span)
 	}
 }
@@ -163,6 +163,6 @@ func (l *Lease) prolong(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.over == nil && l.rest() > 0 {
-		l.setDeadline(res.Start, res.Span)
+		l.setDeadline(res.Start, res.Validity)
 	}
 }

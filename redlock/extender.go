@@ -124,7 +124,7 @@ func (l *Lease) beginDue() dueExtension {
 	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.pause
 	wanted := l.renewal.auto && l.rest() < l.target.config.ttl // not if it was stopped, or if Extend has made the lease longer
 	l.mu.Unlock()
-	if wanted && (x.regular || l.claim.Torn()) {
+	if wanted && (x.regular || l.claim.NeedsRepair()) {
 		x.asked = l.askDue()
 		x.failed = x.asked == nil
 	}

@@ -30,7 +30,7 @@ func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum
 	if t.config.fence == nil {
 		return nil
 	}
-	within, cancel := context.WithTimeout(ctx, res.Left)
+	within, cancel := context.WithTimeout(ctx, res.Remaining)
 	defer cancel()
 	checked, aborted := make(chan struct{}), make(chan bool, 1)
 	go func() {
@@ -39,7 +39,7 @@ func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum
 			aborted <- false
 		case <-t.client.closed:
 			cancel()
-			claim.Withdraw(0) // now, because a guard that ignores its context can outlive the connections
+			claim.ReleaseAsync(0) // now, because a guard that ignores its context can outlive the connections
 			aborted <- true
 		}
 	}()
@@ -48,13 +48,13 @@ func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum
 		if <-aborted {
 			err = t.fail(nil, ErrClosed)
 		} else if err != nil {
-			claim.Withdraw(0)
+			claim.ReleaseAsync(0)
 		}
 	}()
 	if err := t.checkFence(within, fencing.Token(claim.Token())); err != nil {
 		return t.fail(nil, ErrNotFenced, &fenceError{err, t})
 	}
-	if res.Left = res.Span - t.client.clock.Since(res.Start); res.Left <= 0 {
+	if res.Remaining = res.Validity - t.client.clock.Since(res.Start); res.Remaining <= 0 {
 		return t.fail(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
 	}
 	return nil

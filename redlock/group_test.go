@@ -275,7 +275,7 @@ func TestAGroupThatWaitsHidesNobodyFromOtherWaiters(t *testing.T) {
 		time.Sleep(10 * ms)
 		free, heard := time.Now(), waiter.lines[0].heard.Load()
 		for _, n := range w.nodes {
-			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "z")}, Holder: attempt, Withdraw: true})
+			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "z")}, Holder: attempt, Rollback: true})
 		}
 		if d := (<-got).Sub(free); d > 50*ms || waiter.lines[0].heard.Load() == heard { // it may have polled by chance
 			t.Errorf("the lock was free for %v, and nobody woke its waiter", d)

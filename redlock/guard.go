@@ -74,7 +74,7 @@ func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 	default:
 		maxTTL = c.maxTTL + lag
 	}
-	c.guard = node.NewGuard(c.prefix, maxTTL)
+	c.guard = node.NewRestartGuard(c.prefix, maxTTL)
 }
 
 // warnLong warns, once, if a lock lasts too long for the restart guard.
@@ -88,7 +88,7 @@ func (c *clientConfig) warnLong(lasts time.Duration) {
 }
 
 // guardActive reports whether the restart guard is on, and no master has turned out to check hash slots.
-func (c *clientConfig) guardActive() bool { return c.guard.IsOn() && !c.fleet.FoundSlots() }
+func (c *clientConfig) guardActive() bool { return c.guard.Enabled() && !c.fleet.FoundSlots() }
 
 // warnUnguarded warns, once for each reason, that the restart guard cannot work.
 func (c *clientConfig) warnUnguarded(n *redisnode.Node, reason error) {

@@ -40,7 +40,7 @@ func (w *world) bare(of func(c *redlock.Client, o ...redlock.Option) redlock.Loc
 // telling applies f only to what tells a master how long it must be silent.
 func telling(f meddler) meddler {
 	return func(op *node.Op) fault {
-		if op.Seen != "" {
+		if op.Expected != "" {
 			return f(op)
 		}
 		return fault{}
@@ -434,7 +434,7 @@ func TestTheGuardIsOnWhereItCanProtect(t *testing.T) {
 		forgetting(t, test.nodes, func(t *testing.T, w *world) {
 			c := w.client(test.opts...)
 			release(t, acquire(t, c.Mutex("a")))
-			if on := c.sent(node.Acquire)[0].op.Guard.IsOn(); on != test.on {
+			if on := c.sent(node.Acquire)[0].op.Guard.Enabled(); on != test.on {
 				t.Errorf("%d nodes, %d options: on is %v", test.nodes, len(test.opts), on)
 			}
 		})

@@ -58,7 +58,7 @@ func (h *health) isNews(i int, v node.Vote) bool {
 	if m := &h.masters[i]; v.Err == nil && !m.ill.lasts.Load() && !m.silent.lasts.Load() {
 		return false
 	}
-	return v.Memory == nil && !errors.Is(v.Err, node.ErrFull) && !h.client.isClosed()
+	return v.Restart == nil && !errors.Is(v.Err, node.ErrQueueFull) && !h.client.isClosed()
 }
 
 // hear is called for every answer of a master, to an operation of kind k.
@@ -69,15 +69,15 @@ func (h *health) hear(i int, k node.Kind, v node.Vote) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := &h.masters[i]
-	if answers := v.Err == nil || v.Reason == node.Silent; answers != m.answers() {
+	if answers := v.Err == nil || v.Reason == node.Quarantined; answers != m.answers() {
 		h.turn(i, answers, v.Err)
 	}
 	switch {
-	case v.Err != nil && v.Reason != node.Silent:
+	case v.Err != nil && v.Reason != node.Quarantined:
 		if m.ill.count(v.Err) || m.ill.told && m.ill.failures == manyFailures {
 			h.write(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.ill.failures))
 		}
-	case v.Err != nil && (!v.Open || m.isLate()):
+	case v.Err != nil && (!v.Unresolved || m.isLate()):
 		if m.met = (time.Time{}); m.silent.count(v.Err) {
 			h.write(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
 		}

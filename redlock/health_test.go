@@ -186,7 +186,7 @@ func TestAFullQueueIsNoSickMaster(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		var log lines
 		c := w.client(log.logger())
-		c.lines[1].meddle(answer(node.NotSent(node.ErrFull)))
+		c.lines[1].meddle(answer(node.NotSent(node.ErrQueueFull)))
 		release(t, acquire(t, c.Mutex("a")))
 		wantLines(t, log.since(0), "")
 	})

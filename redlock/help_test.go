@@ -64,9 +64,9 @@ func bubble(t *testing.T, n int, f func(t *testing.T, w *world)) {
 
 // deploy makes the node one that remembers, as the first client does.
 func deploy(n node.Node) {
-	guard := node.NewGuard("lock", time.Minute)
-	seen := nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard}).Memory.Record
-	nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard, Seen: seen})
+	guard := node.NewRestartGuard("lock", time.Minute)
+	seen := nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard}).Restart.Record
+	nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard, Expected: seen})
 }
 
 // client returns a client over the masters, with lines of its own to them.
@@ -163,7 +163,7 @@ func keysOf(t testing.TB, name string) node.Keys {
 // take sets the lock on one node for somebody who is not a client of ours.
 func take(t testing.TB, n node.Node, name, holder string, ttl time.Duration) node.Vote {
 	t.Helper()
-	return nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, name)}, Holder: holder, TTL: ttl, Retain: time.Hour})
+	return nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, name)}, Holder: holder, TTL: ttl, CounterTTL: time.Hour})
 }
 
 // drop removes the lease's lock from one node.
@@ -318,7 +318,7 @@ func (l *line) Put(c *node.Call) {
 	}
 	switch {
 	case f.vote != nil:
-		if f.vote.Fate == node.Unsent || c.Send() {
+		if f.vote.Delivery == node.Unsent || c.Send() {
 			c.Answer(*f.vote)
 		}
 	case f.deafen, f.late > 0:

@@ -57,10 +57,10 @@ func newLease(c *call, holder string, claim *quorum.Claim, res quorum.Result) *L
 		holder: holder,
 		claim:  claim,
 		born:   res.Start,
-		took:   res.Span - res.Left,
+		took:   res.Validity - res.Remaining,
 		turn:   make(chan struct{}, 1),
 		start:  res.Start,
-		span:   res.Span,
+		span:   res.Validity,
 	}
 	scope := newScope(c.ctx, l)
 	scope.Context = context.WithoutCancel(c.ctx)
@@ -215,7 +215,7 @@ func (l *Lease) begin(ctx context.Context, op string) error {
 // enter begins an operation that has the turn. If the lease is over, it gives the turn back.
 func (l *Lease) enter(op string) error {
 	err := l.check(op)
-	if err == nil && !l.client.engine.Enter() {
+	if err == nil && !l.client.engine.BeginOp() {
 		err = &Error{Op: op, Name: l.target.name, causes: []error{ErrClosed}}
 	}
 	if err != nil {
@@ -227,7 +227,7 @@ func (l *Lease) enter(op string) error {
 // done ends an operation, and gives the turn back.
 func (l *Lease) done() {
 	<-l.turn
-	l.client.engine.Leave()
+	l.client.engine.EndOp()
 }
 
 // rest is the time until the deadline. The caller holds mu.

@@ -58,7 +58,7 @@ func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 		return nil, err
 	}
 	var locks []LockInfo
-	surveyor := c.engine.NewSurveyor(c.config.timeout())
+	surveyor := c.engine.NewBroadcaster(c.config.timeout())
 	for batch := range slices.Chunk(refs, listBatch) {
 		inUse, err := l.inspect(ctx, surveyor, batch)
 		if err != nil {
@@ -140,11 +140,11 @@ func (l *listing) scanMaster(ctx context.Context, n node.Node) ([]string, error)
 }
 
 // inspect returns those of the locks that have holders or waiters.
-func (l *listing) inspect(ctx context.Context, surveyor *quorum.Surveyor, refs []node.LockRef) ([]LockInfo, error) {
-	if !l.client.engine.Enter() {
+func (l *listing) inspect(ctx context.Context, surveyor *quorum.Broadcaster, refs []node.LockRef) ([]LockInfo, error) {
+	if !l.client.engine.BeginOp() {
 		return nil, l.newError(ErrClosed)
 	}
-	defer l.client.engine.Leave()
+	defer l.client.engine.EndOp()
 	var targets []*target
 	var ops []*node.Op
 	for _, ref := range refs {
@@ -153,7 +153,7 @@ func (l *listing) inspect(ctx context.Context, surveyor *quorum.Surveyor, refs [
 		}
 	}
 	var locks []LockInfo
-	for i, votes := range surveyor.Survey(ctx, ops) {
+	for i, votes := range surveyor.Broadcast(ctx, ops) {
 		l.recordOutage(votes)
 		if s := targets[i].statusOf(votes); len(s.Holders) > 0 || s.Waiting > 0 {
 			locks = append(locks, LockInfo{Status: *s, Kind: kindOf(targets[i].primitive)})
@@ -178,7 +178,7 @@ func (l *listing) recordOutage(votes []node.Vote) {
 	for i, v := range votes {
 		answered[i] = v.Err == nil || strings.Contains(v.Err.Error(), "WRONGTYPE")
 	}
-	if l.outage == nil && !quorum.Most(answered) {
+	if l.outage == nil && !quorum.HasMajority(answered) {
 		err := l.newError(ErrNoQuorum)
 		err.Votes = (&target{client: l.client}).nodeVotes(votes)
 		l.outage = err

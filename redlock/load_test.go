@@ -73,9 +73,9 @@ func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
 					time.Sleep(ms)
 				}
 				before := crowded.lines[0].calls()
-				time.Sleep(2 * node.BeatTTL)
+				time.Sleep(2 * node.TicketTTL)
 				if sent := crowded.lines[0].calls() - before; sent > 2*waiters {
-					t.Errorf("%d scripts for %d waiters in %v", sent, waiters, 2*node.BeatTTL)
+					t.Errorf("%d scripts for %d waiters in %v", sent, waiters, 2*node.TicketTTL)
 				}
 				release(t, held)
 				for want := range waiters + 1 {
@@ -117,9 +117,9 @@ func TestWaiters_ParkedOnesDequeueWithoutQuorum(t *testing.T) {
 		time.Sleep(limit)
 		w.nodes[1].Freeze()
 		w.nodes[2].Freeze()
-		time.Sleep(node.BeatTTL)
+		time.Sleep(node.TicketTTL)
 		left := map[string]bool{}
-		for _, s := range c.sent(node.Leave) {
+		for _, s := range c.sent(node.Dequeue) {
 			left[s.op.Ticket.Waiter] = true
 		}
 		if len(left) < 400 {
@@ -152,7 +152,7 @@ func TestWaiters_KeepTicketAtInFlightLimit(t *testing.T) {
 		time.Sleep(limit)
 		c.meddle(latency(450 * ms))
 		release(t, held)
-		time.Sleep(node.BeatTTL + time.Second)
+		time.Sleep(node.TicketTTL + time.Second)
 		status, err := w.client().RWMutex("a").Inspect(t.Context())
 		if served := 9 * 32; err != nil || status.Waiting < readers-served {
 			t.Errorf("%d tickets after at most %d of %d readers were served: %v", status.Waiting, served, readers, err)

@@ -164,7 +164,7 @@ func TestLongLock_ReleaseOvertakesCopy(t *testing.T) {
 				holder.meddle(only(node.Check, cut))
 				l := acquire(t, of(holder.Client, longTTL))
 				c.lines[1].meddle(func(op *node.Op) fault {
-					if op.Kind == node.Copy && len(op.Page.Entries) > 0 {
+					if op.Kind == node.CopyLong && len(op.Page.Entries) > 0 {
 						go func() { _ = l.Release(t.Context()) }()
 						return fault{delay: limit / 2}
 					}
@@ -285,13 +285,13 @@ func TestLongLock_OneClientCopiesAllPages(t *testing.T) {
 		clients := make([]*peer, 5)
 		for i := range clients {
 			clients[i] = w.client()
-			clients[i].meddle(only(node.List, latency(10*ms)))
+			clients[i].meddle(only(node.ListLong, latency(10*ms)))
 			wantErr(t, tryUnrelated(t, clients[i]), nil)
 		}
 		time.Sleep(15 * time.Second)
 		pages := 0
 		for _, c := range clients {
-			pages += len(c.sent(node.List))
+			pages += len(c.sent(node.ListLong))
 		}
 		if pages != 2 {
 			t.Errorf("%d pages were read, want 2", pages)
@@ -309,7 +309,7 @@ func TestLongLock_SourceLosesDataWhileCopied(t *testing.T) {
 		l, rival := w.bare(kinds["mutex"], redlock.WithTTL(time.Minute+time.Second)), w.client()
 		time.Sleep(time.Second)
 		wipeAndRestart(w.nodes[1])
-		rival.lines[0].meddle(only(node.List, func(*node.Op) fault {
+		rival.lines[0].meddle(only(node.ListLong, func(*node.Op) fault {
 			w.nodes[0].Wipe()
 			return fault{}
 		}))
@@ -340,7 +340,7 @@ func TestLongLock_FailingSourceIsSkipped(t *testing.T) {
 		c := w.client()
 		acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
 		time.Sleep(time.Second)
-		c.lines[0].meddle(only(node.List, deafen))
+		c.lines[0].meddle(only(node.ListLong, deafen))
 		wipeAndRestart(w.nodes[1])
 		wantErr(t, tryUnrelated(t, c), nil)
 		time.Sleep(3 * time.Minute)

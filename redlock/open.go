@@ -149,7 +149,7 @@ func connect(op string, config *clientConfig, specs []spec) (*Client, error) {
 		lag = redisnode.FailoverLag + config.timeout()
 	}
 	config.setGuard(len(specs), slotted, lag)
-	config.fleet = redisnode.Fleet{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
+	config.fleet = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
 	nodes := make([]node.Node, len(specs))
 	for i, s := range specs {
 		nodes[i] = s.open(i, &config.fleet, config.timeout())
@@ -157,7 +157,7 @@ func connect(op string, config *clientConfig, specs []spec) (*Client, error) {
 	return newClient(config, nodes, drift.System{}, slotted), nil
 }
 
-func (s spec) open(i int, fleet *redisnode.Fleet, timeout time.Duration) *redisnode.Node {
+func (s spec) open(i int, fleet *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
 	switch {
 	case s.Sentinel != nil || s.Cluster != nil:
 		client := s.NewClient(timeout)
@@ -166,7 +166,7 @@ func (s spec) open(i int, fleet *redisnode.Fleet, timeout time.Duration) *redisn
 		n.Own(client)
 		return n
 	case s.isSlotted():
-		return fleet.Over("master "+strconv.Itoa(i+1), s.client, timeout)
+		return fleet.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
 	case s.isWatched():
 		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
 	default:

@@ -60,17 +60,17 @@ type Option interface {
 }
 
 type clientConfig struct {
-	rand        drift.Chance
+	rand        drift.Rand
 	lock        lockConfig
 	prefix      string
 	driftFactor float64
-	nodeTimeout time.Duration   // 0: depends on the TTL
-	guarded     *bool           // from WithRestartGuard; nil: on if there are enough masters
-	guard       *node.Guard     // from setGuard
-	fleet       redisnode.Fleet // from connect
-	unguarded   sync.Map        // the reasons that warnUnguarded has logged
-	long        sync.Once       // for warnLong
-	maxTTL      time.Duration   // 0: the guard is off
+	nodeTimeout time.Duration            // 0: depends on the TTL
+	guarded     *bool                    // from WithRestartGuard; nil: on if there are enough masters
+	guard       *node.RestartGuard       // from setGuard
+	fleet       redisnode.ServerRegistry // from connect
+	unguarded   sync.Map                 // the reasons that warnUnguarded has logged
+	long        sync.Once                // for warnLong
+	maxTTL      time.Duration            // 0: the guard is off
 	label       string
 	logger      *slog.Logger // nil: slog.Default()
 	observers   []Observer

@@ -13,8 +13,8 @@ import (
 
 // lose ends the lease because it is lost, and logs this.
 func (l *Lease) lose(votes []node.Vote, causes ...error) {
-	if l.client.engine.Enter() { // so that Shutdown waits until observers and the log know
-		defer l.client.engine.Leave()
+	if l.client.engine.BeginOp() { // so that Shutdown waits until observers and the log know
+		defer l.client.engine.EndOp()
 	}
 	if l.withdraw(votes, causes...) {
 		l.tell(func(a Acquisition, now time.Time) Event {
@@ -27,16 +27,16 @@ func (l *Lease) lose(votes []node.Vote, causes ...error) {
 // withdraw ends the lease, and then frees what is left of the lock, without waiting for this. It returns false if the
 // lease was already over.
 func (l *Lease) withdraw(votes []node.Vote, causes ...error) bool {
-	if !l.client.engine.Enter() { // before the context ends, as the code that this wakes may close the client
+	if !l.client.engine.BeginOp() { // before the context ends, as the code that this wakes may close the client
 		return l.end(votes, causes...) // the client is closed, so nothing can be sent
 	}
 	if !l.end(votes, causes...) {
-		l.client.engine.Leave()
+		l.client.engine.EndOp()
 		return false
 	}
 	go func() {
 		l.turn <- struct{}{} // an operation that is under way ends within the node timeout
-		l.claim.Withdraw(l.restOfMinimum())
+		l.claim.ReleaseAsync(l.restOfMinimum())
 		l.done()
 	}()
 	return true

@@ -46,30 +46,30 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		return nil, invalid("health", "", "the client was not made by Open or New")
 	case ctx.Err() != nil:
 		return nil, fail(causesOf(ctx)...)
-	case !c.engine.Enter():
+	case !c.engine.BeginOp():
 		return nil, fail(ErrClosed)
 	}
-	defer c.engine.Leave()
+	defer c.engine.EndOp()
 	guard := c.config.guard
-	if !guard.IsOn() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
-		guard = node.NewGuard(c.config.prefix, c.config.maxTTL)
+	if !guard.Enabled() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
+		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL)
 	}
 	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: c.clock.Now().Wall.UnixMicro()}
-	first, _ := c.engine.Survey(ctx, op, c.config.timeout()) // makes the connections, so that they are not measured below
+	first, _ := c.engine.Broadcast(ctx, op, c.config.timeout()) // makes the connections, so that they are not measured below
 	for _, v := range first {
 		switch {
 		case v.Server == nil || guard != c.config.guard:
-		case v.Server.Record.Remembers():
-			guard.Saw(v) // so that this client does not think that they are new if all of them forget
-		case v.Server.Record.IsOpen():
-			c.engine.Recall() // as the next acquire would do
+		case v.Server.Record.Votes():
+			guard.ObserveVote(v) // so that this client does not think that they are new if all of them forget
+		case v.Server.Record.Unresolved():
+			c.engine.ResolveQuarantine() // as the next acquire would do
 		}
 	}
 	if guard == c.config.guard && (areNew(first) || slices.ContainsFunc(first, isOverdue)) {
-		c.engine.Meet(ctx, c.config.timeout())
+		c.engine.AwaitQuarantine(ctx, c.config.timeout())
 	}
 	began := time.Now()
-	votes, took := c.engine.Survey(ctx, op, c.config.timeout())
+	votes, took := c.engine.Broadcast(ctx, op, c.config.timeout())
 	all, voting := make([]NodeHealth, len(votes)), make([]bool, len(votes))
 	fresh := areNew(votes)
 	for i, v := range votes {
@@ -83,7 +83,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		all[i].describe(c.engine.Nodes()[i])
 		voting[i] = all[i].Votes()
 	}
-	if quorum.Most(voting) {
+	if quorum.HasMajority(voting) {
 		return all, nil
 	}
 	err := &Error{Op: "health", causes: append(causesOf(ctx), ErrNoQuorum)}
@@ -125,10 +125,10 @@ func areNew(votes []node.Vote) bool {
 
 // isOverdue reports whether a master has waited out WithMaxTTL, but its quarantine is still unresolved.
 func isOverdue(v node.Vote) bool {
-	if v.Server == nil || !v.Server.Record.IsOpen() {
+	if v.Server == nil || !v.Server.Record.Unresolved() {
 		return false
 	}
-	since, length := v.Server.Record.Silence()
+	since, length := v.Server.Record.Quarantine()
 	return v.Server.Time.Sub(since) >= length
 }
 
@@ -138,7 +138,7 @@ func healthOf(v node.Vote, began time.Time, took time.Duration) NodeHealth {
 		return NodeHealth{Err: v.Err}
 	}
 	info := v.Server.Info
-	since, length := v.Server.Record.Silence()
+	since, length := v.Server.Record.Quarantine()
 	return NodeHealth{
 		Latency:    took,
 		Skew:       v.Server.Time.Sub(began.Add(took / 2)),

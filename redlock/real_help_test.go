@@ -50,7 +50,7 @@ func openSkewed(t testing.TB, servers []*redistest.Server, off time.Duration, op
 func openOver(t testing.TB, servers []*redistest.Server, clock drift.Clock, conn redis.Options, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
 	nodes := make([]node.Node, len(servers))
-	var fleet redisnode.Fleet
+	var fleet redisnode.ServerRegistry
 	for i, s := range servers {
 		conn.Addr = s.Addr
 		nodes[i] = fleet.Open(s.Addr, &conn, slowest)

@@ -60,7 +60,7 @@ func (l *Lease) free(ctx context.Context) error {
 		err = l.fail("release", res, causesOf(ctx)...)
 	default:
 		e := l.fail("release", res, ErrNoQuorum)
-		e.reason = fmt.Sprintf("the lock is free after %v at the latest", l.claim.Longest())
+		e.reason = fmt.Sprintf("the lock is free after %v at the latest", l.claim.LongestTTL())
 		err = e
 	}
 	l.tell(func(a Acquisition, now time.Time) Event {

@@ -373,7 +373,7 @@ func TestAnExtendedPermitIsNotMovedByALateAcquire(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		keys := []node.Keys{keysOf(t, "s").For(node.Semaphore)}
 		for i, slot := range []int{0, 1} { // what others have left for a moment
-			nodetest.Ask(w.nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, Retain: time.Hour})
+			nodetest.Ask(w.nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, CounterTTL: time.Hour})
 		}
 		c := w.client(redlock.WithTTL(lease))
 		asked := 0

@@ -104,13 +104,13 @@ func (t *target) survey(ctx context.Context, op *node.Op) ([]node.Vote, error) {
 	if err := t.enter(ctx); err != nil {
 		return nil, renamed(err, verb)
 	}
-	defer t.client.engine.Leave()
-	votes, _ := t.client.engine.Survey(ctx, op, t.config.limit)
+	defer t.client.engine.EndOp()
+	votes, _ := t.client.engine.Broadcast(ctx, op, t.config.limit)
 	answered := make([]bool, len(votes))
 	for i, v := range votes {
 		answered[i] = v.Verdict != node.Unknown
 	}
-	if quorum.Most(answered) {
+	if quorum.HasMajority(answered) {
 		return votes, nil
 	}
 	return votes, &Error{Op: verb, Name: t.name, Votes: t.nodeVotes(votes), causes: append(causesOf(ctx), ErrNoQuorum)}
@@ -124,10 +124,10 @@ func (t *target) holders(holds []node.Hold) (public []Holder) {
 		if i < 0 {
 			holder, released := strings.CutPrefix(hold.Holder, node.ReleasedPrefix)
 			i = len(public)
-			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: since(holder), Writes: hold.Writes, Released: released, Nodes: 1})
+			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: since(holder), Writes: hold.Writer, Released: released, Nodes: 1})
 		}
 		h := &public[i]
-		h.Names = append(h.Names, t.names[hold.Which])
+		h.Names = append(h.Names, t.names[hold.NameIndex])
 		if h.TTL = max(h.TTL, hold.TTL); hold.TTL < 0 {
 			h.TTL = hold.TTL
 		}
@@ -204,8 +204,8 @@ func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
 			continue
 		}
 		for _, hold := range v.View.Holds {
-			same := func(h node.Hold) bool { return h.Holder == hold.Holder && h.Writes == hold.Writes }
-			if node.IsMeant(id, node.PublicID(hold.Holder)) && !slices.ContainsFunc(holds, same) {
+			same := func(h node.Hold) bool { return h.Holder == hold.Holder && h.Writer == hold.Writer }
+			if node.MatchesHolder(id, node.PublicID(hold.Holder)) && !slices.ContainsFunc(holds, same) {
 				holds = append(holds, hold)
 			}
 		}
@@ -215,12 +215,12 @@ func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
 
 func (t *target) takeFrom(ctx context.Context, hold node.Hold) error {
 	op := &node.Op{Kind: node.Release, Primitive: t.primitive, Keys: t.keys, Permits: t.permits, Slot: -1, Holder: hold.Holder}
-	if t.primitive == node.Writer && !hold.Writes {
+	if t.primitive == node.Writer && !hold.Writer {
 		op.Primitive = node.Reader
 	}
 	// The lock may be long for its holder, even if this client has no restart guard. Clusters have no index.
 	op.Guard, op.Long = t.client.config.guard, !t.client.slotted
-	op.Mark, op.MarkAlways = max(t.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
+	op.TombstoneTTL, op.ForceTombstone = max(t.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
 	_, err := t.survey(ctx, op)
 	return err
 }

@@ -76,14 +76,14 @@ func (t *target) setKeys(i int, name string) error {
 // request returns what all attempts of a call have in common.
 func (t *target) request() quorum.Request {
 	return quorum.Request{
-		Primitive: t.primitive,
-		Keys:      t.keys,
-		Permits:   t.permits,
-		TTL:       t.config.ttl,
-		Least:     t.config.minHold,
-		Idle:      t.config.fenceIdle,
-		Limit:     t.config.limit,
-		Fair:      t.inOrder(),
+		Primitive:    t.primitive,
+		Keys:         t.keys,
+		Permits:      t.permits,
+		TTL:          t.config.ttl,
+		MinHold:      t.config.minHold,
+		FenceIdleTTL: t.config.fenceIdle,
+		Timeout:      t.config.limit,
+		Fair:         t.inOrder(),
 	}
 }
 

@@ -38,11 +38,11 @@ func TestTokensIncreaseOverCountersThatDriftedApart(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.guard = unguarded
 		ahead := int64(1) << 52
-		lift := &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", TTL: time.Second, Floor: time.Now().UnixMicro(), Retain: time.Hour}
+		lift := &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", TTL: time.Second, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
 		if v := nodetest.Ask(w.nodes[0], lift); v.Verdict != node.Granted {
 			t.Fatal(v)
 		}
-		nodetest.Ask(w.nodes[0], &node.Op{Kind: node.Raise, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", Token: ahead, Retain: time.Hour})
+		nodetest.Ask(w.nodes[0], &node.Op{Kind: node.Raise, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", Token: ahead, CounterTTL: time.Hour})
 		time.Sleep(2 * time.Second)
 		c := w.client()
 		var last fencing.Token
@@ -226,7 +226,7 @@ func TestALockWithoutATokenIsNotKept(t *testing.T) {
 		"raise fails":           {answer(node.Failed(errLost, false)), redlock.ErrNoQuorum},
 		"raise cannot be sent":  {cut, redlock.ErrNoQuorum},
 		"raise is not answered": {deafen, redlock.ErrNoQuorum},
-		"lock is gone":          {answer(node.Vote{Verdict: node.Refused, Reason: node.Missing, Fate: node.Done}), redlock.ErrNotAcquired},
+		"lock is gone":          {answer(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -294,7 +294,7 @@ func scatterCounters(t *testing.T, w *world) {
 	t.Helper()
 	for i, n := range w.nodes {
 		floor := time.Now().Add(time.Duration(i) * 100 * time.Millisecond).UnixMicro()
-		nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "x", TTL: time.Second, Floor: floor, Retain: time.Hour})
+		nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "x", TTL: time.Second, Floor: floor, CounterTTL: time.Hour})
 		nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "a")}, Holder: "x"})
 	}
 }

@@ -24,7 +24,7 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 		c.end(nil, err)
 		return nil, err
 	}
-	defer t.client.engine.Leave()
+	defer t.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
 	var deadline time.Time
 	seen := holderSet{}
@@ -99,8 +99,8 @@ func (t *target) isFinal(res quorum.Result, seen holderSet) bool {
 		switch {
 		case v.Reason == node.Ahead && !t.inOrder(): // only a brief reservation, for a waiter that may be gone
 			votes[i].Reason = 0
-		case v.More && t.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
-			votes[i].More = seen[v.Holder]
+		case v.Shared && t.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
+			votes[i].Shared = seen[v.Holder]
 		}
 	}
 	return quorum.Taken(votes)
@@ -125,10 +125,10 @@ func (t *target) attempt(waiting context.Context, c *call, w *waitq.Waiter) (*Le
 			res.Votes = first.Votes // they name the cause
 		}
 	}
-	if lease != nil || err != nil || !res.VoteSoon() {
+	if lease != nil || err != nil || !res.QuarantineEndsSoon() {
 		return lease, res, err
 	}
-	if !t.client.engine.Meet(waiting, t.config.limit) || t.client.isClosed() {
+	if !t.client.engine.AwaitQuarantine(waiting, t.config.limit) || t.client.isClosed() {
 		res.Interrupted = true // the masters would have voted soon, so this is no outage
 		return nil, res, nil
 	}

@@ -165,7 +165,7 @@ func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
 		c, competitor := w.client(), 0
 		c.meddle(only(node.Acquire, func(*node.Op) fault {
 			competitor++
-			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, More: true, Holder: fmt.Sprint(competitor)}}
+			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)}}
 		}))
 		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
 		wantErr(t, err, redlock.ErrUndecided)

@@ -69,7 +69,7 @@ func (l *Lease) await(ctx context.Context, returned <-chan struct{}) error {
 		err.reason = "the lease has ended, but its function or its release has not returned"
 		return err
 	}
-	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.Longest())
+	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.LongestTTL())
 	l.tell(func(a Acquisition, now time.Time) Event {
 		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
 	})

@@ -177,7 +177,7 @@ func startMasters(t *testing.T) ([]*redistest.Server, *redlock.Client) {
 	}
 	for _, s := range servers {
 		redistest.Eventually(t, s.Addr+" votes", func() bool {
-			return node.Record(s.DB.Get(t.Context(), node.RecordKey("lock")).Val()).Remembers()
+			return node.Record(s.DB.Get(t.Context(), node.RecordKey("lock")).Val()).Votes()
 		})
 	}
 	return servers, client

@@ -110,7 +110,7 @@ func (h heldLock) String() string {
 // selectHolder returns the holder that --holder identifies, or the only holder if the flag is absent.
 func (o *releaseOptions) selectHolder(name string, all []heldLock) (heldLock, error) {
 	matches := slices.DeleteFunc(slices.Clone(all), func(h heldLock) bool {
-		return o.holder != "" && !node.IsMeant(o.holder, h.ID)
+		return o.holder != "" && !node.MatchesHolder(o.holder, h.ID)
 	})
 	if len(matches) == 1 {
 		return matches[0], nil

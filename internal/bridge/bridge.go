@@ -24,5 +24,5 @@ type Internals interface {
 	// WithCallHook calls begin before each call on a lock or lease, and the function that it returns afterwards.
 	WithCallHook(begin func(context.Context, witness.Call) func(*redlock.Lease, error)) redlock.ClientOption
 	// WithRand replaces the source of jitter, so that a simulation is reproducible.
-	WithRand(r drift.Chance) redlock.ClientOption
+	WithRand(r drift.Rand) redlock.ClientOption
 }

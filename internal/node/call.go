@@ -71,11 +71,11 @@ func (c *Call) Vote() (Vote, bool) {
 	return c.vote, true
 }
 
-// Fate returns the fate of the vote if there is one, Unsent if the call was dropped, and Pending otherwise.
-func (c *Call) Fate() Fate {
+// Delivery returns the fate of the vote if there is one, Unsent if the call was dropped, and Pending otherwise.
+func (c *Call) Delivery() Delivery {
 	switch c.state.Load() {
 	case answered:
-		return c.vote.Fate
+		return c.vote.Delivery
 	case dropped:
 		return Unsent
 	default:
@@ -89,7 +89,7 @@ func (c *Call) MarkReused() { c.reused.Store(true) }
 
 // MayBeStale reports whether the call got no reply and was marked by MarkReused. Such a failure does not show that the
 // node is down now.
-func (c *Call) MayBeStale() bool { return c.reused.Load() && c.Fate() != Done }
+func (c *Call) MayBeStale() bool { return c.reused.Load() && c.Delivery() != Replied }
 
 // Reconnector is a Node whose calls can fail because of a stale connection.
 type Reconnector interface {

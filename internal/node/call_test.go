@@ -39,13 +39,13 @@ func TestTheFateOfACall(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		do      func(c *node.Call)
-		want    node.Fate
+		want    node.Delivery
 		replies int
 	}{
 		{"queued", func(*node.Call) {}, node.Pending, 0},
 		{"sent", func(c *node.Call) { c.Send() }, node.Pending, 0},
 		{"dropped", func(c *node.Call) { c.Drop() }, node.Unsent, 0},
-		{"answered", func(c *node.Call) { c.Send(); c.Answer(node.Vote{Verdict: node.Refused}) }, node.Done, 1},
+		{"answered", func(c *node.Call) { c.Send(); c.Answer(node.Vote{Verdict: node.Refused}) }, node.Replied, 1},
 		{"unanswered", func(c *node.Call) { c.Send(); c.Answer(node.Unanswered(errors.New("reset"))) }, node.InDoubt, 1},
 		{"not sent", func(c *node.Call) { c.Answer(node.NotSent(errors.New("refused"))) }, node.Unsent, 1},
 		{"dropped, then not sent", func(c *node.Call) { c.Drop(); c.Answer(node.NotSent(errors.New("refused"))) }, node.Unsent, 0},
@@ -53,8 +53,8 @@ func TestTheFateOfACall(t *testing.T) {
 		to.calls = 0
 		c := &node.Call{To: to}
 		tt.do(c)
-		if c.Fate() != tt.want || to.calls != tt.replies {
-			t.Errorf("%s: fate %v after %d replies, want %v after %d", tt.name, c.Fate(), to.calls, tt.want, tt.replies)
+		if c.Delivery() != tt.want || to.calls != tt.replies {
+			t.Errorf("%s: fate %v after %d replies, want %v after %d", tt.name, c.Delivery(), to.calls, tt.want, tt.replies)
 		}
 	}
 }

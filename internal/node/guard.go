@@ -10,11 +10,11 @@ import (
 	"github.com/redquorum/locks/internal/hashslot"
 )
 
-// Guard keeps masters that may have forgotten locks from granting new ones: see "Restart guard" in docs/algorithm.md. A
-// nil Guard does nothing. It is safe for concurrent use.
-type Guard struct {
-	Record, Last, Asked      string // keys of what a master knows about itself: see record.lua
-	Index, Released, Copying string // keys for long locks: see long/index.lua and long/copy.lua
+// RestartGuard keeps masters that may have forgotten locks from granting new ones: see "Restart guard" in docs/algorithm.md. A
+// nil RestartGuard does nothing. It is safe for concurrent use.
+type RestartGuard struct {
+	Record, Horizon, DetectedAt string // keys of what a master knows about itself: see record.lua
+	Index, Released, Copying    string // keys for long locks: see long/index.lua and long/copy.lua
 
 	// OnUnresolved, if set, is called when a new connection finds a master whose quarantine is unresolved. It must not
 	// block. Set it before the first operation.
@@ -25,12 +25,12 @@ type Guard struct {
 	voted    atomic.Bool
 }
 
-// NewGuard returns the guard of a client with this key prefix. maxTTL is how long a master is silent if the others
+// NewRestartGuard returns the guard of a client with this key prefix. maxTTL is how long a master is silent if the others
 // cannot tell it for how long. If it is 0, the guard is off.
-func NewGuard(prefix string, maxTTL time.Duration) *Guard {
+func NewRestartGuard(prefix string, maxTTL time.Duration) *RestartGuard {
 	key := RecordKey(prefix)
-	g := &Guard{
-		Record: key, Last: key + ":last", Asked: key + ":asked",
+	g := &RestartGuard{
+		Record: key, Horizon: key + ":last", DetectedAt: key + ":asked",
 		Index: key + ":long", Released: key + ":released", Copying: key + ":copying", maxTTL: maxTTL,
 	}
 	if maxTTL > 0 {
@@ -40,29 +40,29 @@ func NewGuard(prefix string, maxTTL time.Duration) *Guard {
 	return g
 }
 
-// IsOn reports whether the guard is on.
-func (g *Guard) IsOn() bool { return g != nil && g.old != "" }
+// Enabled reports whether the guard is on.
+func (g *RestartGuard) Enabled() bool { return g != nil && g.old != "" }
 
 // IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
-func (g *Guard) IsLong(d time.Duration) bool { return g.IsOn() && d > g.maxTTL }
+func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
 
 // Connected handles the reply to the Check that starts a connection.
-func (g *Guard) Connected(m *Memory) {
-	if m != nil && m.Record.IsOpen() && g.OnUnresolved != nil {
+func (g *RestartGuard) Connected(m *RestartState) {
+	if m != nil && m.Record.Unresolved() && g.OnUnresolved != nil {
 		g.OnUnresolved()
 	}
 }
 
-// Saw notes the answer to an acquire. A client that has had one knows that the masters are not new.
-func (g *Guard) Saw(v Vote) {
+// ObserveVote notes the answer to an acquire. A client that has had one knows that the masters are not new.
+func (g *RestartGuard) ObserveVote(v Vote) {
 	if g != nil && v.Verdict != Unknown && !g.voted.Load() {
 		g.voted.Store(true)
 	}
 }
 
-// Terms returns how long a master without a record must be silent, and whether it may be new. If the guard is off, it
+// QuarantinePolicy returns how long a master without a record must be silent, and whether it may be new. If the guard is off, it
 // is "".
-func (g *Guard) Terms() string {
+func (g *RestartGuard) QuarantinePolicy() string {
 	if g.voted.Load() {
 		return g.old
 	}
@@ -80,15 +80,15 @@ type Record string
 // IsNew reports whether the master is silent, and the client that noticed it had never met any master.
 func (r Record) IsNew() bool { return strings.Contains(string(r), " new ") }
 
-// IsOpen reports whether the master is silent, and nobody has told it yet for how long.
-func (r Record) IsOpen() bool { return r.IsNew() || strings.Contains(string(r), " old ") }
+// Unresolved reports whether the master is silent, and nobody has told it yet for how long.
+func (r Record) Unresolved() bool { return r.IsNew() || strings.Contains(string(r), " old ") }
 
-// Remembers reports whether there is a record and the master is not silent.
-func (r Record) Remembers() bool { return r != "" && !strings.Contains(string(r), " ") }
+// Votes reports whether there is a record and the master is not silent.
+func (r Record) Votes() bool { return r != "" && !strings.Contains(string(r), " ") }
 
-// Silence returns since when the master is silent, by its own clock, and for how long. If it is not silent, both are
+// Quarantine returns since when the master is silent, by its own clock, and for how long. If it is not silent, both are
 // zero.
-func (r Record) Silence() (since time.Time, length time.Duration) {
+func (r Record) Quarantine() (since time.Time, length time.Duration) {
 	fields := strings.Fields(string(r)) // ID KIND SINCE LENGTH
 	if len(fields) != 4 {
 		return time.Time{}, 0

@@ -24,12 +24,12 @@ type Keys struct {
 	Fence string // the fence counter, one for all kinds of locks
 
 	// The waiting room, which readers and writers share:
-	Line  string // the tickets, in order
-	Seats string // what is known about their waiters
-	Next  string // of a mutex: for whom it is reserved
+	Queue       string // the tickets, in order
+	Waiters     string // what is known about their waiters
+	Reservation string // of a mutex: for whom it is reserved
 
 	// The holders of other locks than a mutex:
-	Slots, Until    string // of a semaphore: who has which slot, and until when
+	Slots, Expiries string // of a semaphore: who has which slot, and until when
 	Readers, Writer string // the readers with the end of each, and the writer
 
 	Issued string // numbers that shared holders were given recently: see issued.lua
@@ -96,15 +96,15 @@ func (k Keys) For(p Primitive) Keys {
 	fence := derived{&k.Fence, "fence"}
 	switch p {
 	case Semaphore:
-		k.derive(fence, derived{&k.Line, "semaphore:line"}, derived{&k.Seats, "semaphore:seats"},
-			derived{&k.Slots, "semaphore:slots"}, derived{&k.Until, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"},
+		k.derive(fence, derived{&k.Queue, "semaphore:line"}, derived{&k.Waiters, "semaphore:seats"},
+			derived{&k.Slots, "semaphore:slots"}, derived{&k.Expiries, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"},
 			derived{&k.Issued, "semaphore:issued"})
 	case Reader, Writer:
-		k.derive(fence, derived{&k.Line, "rw:line"}, derived{&k.Seats, "rw:seats"},
+		k.derive(fence, derived{&k.Queue, "rw:line"}, derived{&k.Waiters, "rw:seats"},
 			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"}, derived{&k.Copies, "rw:copies"},
 			derived{&k.Issued, "rw:issued"})
 	default:
-		k.derive(fence, derived{&k.Line, "mutex:line"}, derived{&k.Seats, "mutex:seats"}, derived{&k.Next, "mutex:next"},
+		k.derive(fence, derived{&k.Queue, "mutex:line"}, derived{&k.Waiters, "mutex:seats"}, derived{&k.Reservation, "mutex:next"},
 			derived{&k.Copies, "mutex:copies"})
 	}
 	return k
@@ -118,8 +118,8 @@ const ReleasedPrefix = "released:"
 // people know who it is. The label stands in the lock itself, as another key would cost more.
 const idLen = 36
 
-// Labelled returns the holder with this id and label. The label may be "".
-func Labelled(id, label string) (holder string) {
+// Labeled returns the holder with this id and label. The label may be "".
+func Labeled(id, label string) (holder string) {
 	if label == "" {
 		return id
 	}
@@ -146,14 +146,14 @@ func PublicID(holder string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// IsMeant reports whether text stands for the holder with this public id. It may be the public id, the holder's own id,
+// MatchesHolder reports whether text stands for the holder with this public id. It may be the public id, the holder's own id,
 // or the whole value of the lock's key.
-func IsMeant(text, publicID string) bool {
+func MatchesHolder(text, publicID string) bool {
 	return text == publicID || PublicID(text) == publicID || PublicID(ReleasedPrefix+text) == publicID
 }
 
-// Gone returns the key of the mark of a holder that has withdrawn. A call of this holder may still arrive.
-func (k Keys) Gone(holder string) (mark string) {
+// Tombstone returns the key of the mark of a holder that has withdrawn. A call of this holder may still arrive.
+func (k Keys) Tombstone(holder string) (mark string) {
 	k.derive(derived{&mark, "gone:" + holder})
 	return mark
 }

@@ -29,7 +29,7 @@ func TestANameThatLooksLikeADerivedKeyIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{victim.Fence, victim.Gone("holder"), "{a}:redlock:anything"} {
+	for _, name := range []string{victim.Fence, victim.Tombstone("holder"), "{a}:redlock:anything"} {
 		if k, err := node.NewKeys("", name); err == nil {
 			t.Errorf("NewKeys of %q gave %q", name, k.Lock)
 		}
@@ -53,7 +53,7 @@ func FuzzKeys(f *testing.F) {
 		if err != nil {
 			return
 		}
-		mine := []string{k.Lock, k.Fence, k.Gone(holder)}
+		mine := []string{k.Lock, k.Fence, k.Tombstone(holder)}
 		for _, key := range mine {
 			if hashslot.Of(key) != hashslot.Of(k.Lock) {
 				t.Errorf("%q and %q are in different slots", key, k.Lock)
@@ -64,7 +64,7 @@ func FuzzKeys(f *testing.F) {
 			return
 		}
 		for _, a := range mine {
-			for _, b := range []string{o.Lock, o.Fence, o.Gone(holder)} {
+			for _, b := range []string{o.Lock, o.Fence, o.Tombstone(holder)} {
 				if a == b {
 					t.Errorf("names %q and %q share the key %q", name, other, a)
 				}
@@ -79,8 +79,8 @@ func FuzzKeys(f *testing.F) {
 func TestTheLabelOfAHolder(t *testing.T) {
 	const id = "0198c0de-0000-7000-8000-000000000000"
 	for _, tt := range []struct{ holder, want string }{
-		{node.Labelled(id, "web-3 (pid 7)"), "web-3 (pid 7)"},
-		{node.Labelled(id, ""), ""},
+		{node.Labeled(id, "web-3 (pid 7)"), "web-3 (pid 7)"},
+		{node.Labeled(id, ""), ""},
 		{"a2V5IG9mIHJlZHN5bmM=", ""},
 		{"a holder of somebody else's, which is longer", ""},
 	} {

@@ -35,20 +35,20 @@ type Kind uint8
 // The steps of all kinds of locks. Each of them can be repeated if its answer or its script was lost. Then a release or
 // raise is refused, and an acquire draws a new number.
 const (
-	Acquire Kind = iota + 1 // take the lock if it is free, and draw a number from the fence counter; otherwise leave a ticket
-	Raise                   // raise the fence counter to the token, if the lock is still held
-	Extend                  // give the lock its full TTL again, if it is still held
-	Repair                  // set the lock again if this node has lost it, after a majority has confirmed it
-	Release                 // delete the lock if it is still held, or leave it for the rest of its minimum hold; wake waiters
-	Verify                  // tell whether the lock is held
-	Join                    // store a ticket, or its heartbeat
-	Renew                   // store many settled tickets, or their heartbeats
-	Leave                   // remove a ticket; if it was its turn, wake the next
-	Inspect                 // tell who holds the lock and how many wait
-	Check                   // tell what the node remembers; not about one lock
-	Probe                   // tell what kind of server the node is; not about one lock
-	List                    // return a page of the index of long locks
-	Copy                    // store copies of the long locks of another node
+	Acquire  Kind = iota + 1 // take the lock if it is free, and draw a number from the fence counter; otherwise leave a ticket
+	Raise                    // raise the fence counter to the token, if the lock is still held
+	Extend                   // give the lock its full TTL again, if it is still held
+	Repair                   // set the lock again if this node has lost it, after a majority has confirmed it
+	Release                  // delete the lock if it is still held, or leave it for the rest of its minimum hold; wake waiters
+	Verify                   // tell whether the lock is held
+	Enqueue                  // store a ticket, or its heartbeat
+	Renew                    // store many settled tickets, or their heartbeats
+	Dequeue                  // remove a ticket; if it was its turn, wake the next
+	Inspect                  // tell who holds the lock and how many wait
+	Check                    // tell what the node remembers; not about one lock
+	Probe                    // tell what kind of server the node is; not about one lock
+	ListLong                 // return a page of the index of long locks
+	CopyLong                 // store copies of the long locks of another node
 )
 
 // String returns the verb.
@@ -61,7 +61,7 @@ func (k Kind) String() string {
 
 var verbs = [...]string{
 	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
-	Join: "join", Renew: "renew", Leave: "leave", Inspect: "inspect", Check: "check", Probe: "probe", List: "list", Copy: "copy",
+	Enqueue: "join", Renew: "renew", Dequeue: "leave", Inspect: "inspect", Check: "check", Probe: "probe", ListLong: "list", CopyLong: "copy",
 }
 
 // Primitive is a kind of lock.
@@ -92,11 +92,11 @@ func (p Primitive) String() string {
 	}
 }
 
-// BeatTTL is how long a ticket lives after a heartbeat. Reserved is how long a free lock is kept for the waiter that
+// TicketTTL is how long a ticket lives after a heartbeat. ReservationTTL is how long a free lock is kept for the waiter that
 // was woken. Both go by the node's clock. The scripts have the same numbers.
 const (
-	BeatTTL  = 3 * time.Second
-	Reserved = 100 * time.Millisecond
+	TicketTTL      = 3 * time.Second
+	ReservationTTL = 100 * time.Millisecond
 )
 
 // Ticket is a waiter's place in line.
@@ -133,37 +133,37 @@ type Op struct {
 	Tickets []*Ticket // Renew: of one client, by rising number
 	Fair    bool      // an Acquire without a ticket: grant it only if nobody waits
 
-	Holder string        // the id of the attempt, which nodes only compare
-	TTL    time.Duration // Acquire, Extend, Repair: how long the lock lives on the node, in whole milliseconds. Check: see Seen
-	Floor  int64         // Acquire, Check: the client's clock in µs; the lowest number to draw, if the node's clock agrees
-	Token  int64         // Raise, Extend, Repair: the fencing token of the lease
-	Retain time.Duration // Acquire, Raise, Extend, Repair: how long the fence counter lives at least; 0: for ever
+	Holder     string        // the id of the attempt, which nodes only compare
+	TTL        time.Duration // Acquire, Extend, Repair: how long the lock lives on the node, in whole milliseconds. Check: see Seen
+	Floor      int64         // Acquire, Check: the client's clock in µs; the lowest number to draw, if the node's clock agrees
+	Token      int64         // Raise, Extend, Repair: the fencing token of the lease
+	CounterTTL time.Duration // Acquire, Raise, Extend, Repair: how long the fence counter lives at least; 0: for ever
 
-	// Mark is how long the mark of a Release lives. With this mark, the node refuses an Acquire or Repair of the same
+	// TombstoneTTL is how long the mark of a Release lives. With this mark, the node refuses an Acquire or Repair of the same
 	// holder that arrives later. If the Release finds the lock and deletes it, that call has already arrived, and there
 	// is no mark. MarkAlways leaves one all the same, as more than one call is in doubt.
-	Mark       time.Duration
-	MarkAlways bool
+	TombstoneTTL   time.Duration
+	ForceTombstone bool
 
 	// Replaces makes the Acquire of a Mutex take the locks over from this holder, whose tombstone then lives for Mark.
 	Replaces string
 
-	// Rest is how long a Release of a Mutex leaves the locks there, but without a holder. If it is 0, the locks are
+	// MinHold is how long a Release of a Mutex leaves the locks there, but without a holder. If it is 0, the locks are
 	// deleted.
-	Rest time.Duration
+	MinHold time.Duration
 
 	// Guard lets only those nodes grant an Acquire that remember all their locks. If it is nil, every node may. Check
 	// and Probe need one.
-	Guard *Guard
-	Stays time.Duration // Acquire, Extend, Repair with a Guard: how long the lock can stay on the node, by its TTL or its minimum hold, unless that is long
-	Seen  Record        // Check: if this is the node's record, its silence ends after TTL; "": change nothing. Copy: the record it must have
-	Again bool          // Check: the silence begins again if another client noticed it whose clock is ahead
-	Long  bool          // the lock is or may be long, so the step maintains the node's index; needs a Guard
-	Page  *Page         // List: the previous page. Copy: what to store. Both start with an empty page
+	Guard             *RestartGuard
+	Lifetime          time.Duration // Acquire, Extend, Repair with a Guard: how long the lock can stay on the node, by its TTL or its minimum hold, unless that is long
+	Expected          Record        // Check: if this is the node's record, its silence ends after TTL; "": change nothing. Copy: the record it must have
+	RestartQuarantine bool          // Check: the silence begins again if another client noticed it whose clock is ahead
+	Long              bool          // the lock is or may be long, so the step maintains the node's index; needs a Guard
+	Page              *Page         // List: the previous page. Copy: what to store. Both start with an empty page
 
-	// Withdraw marks the Release of an attempt that was lost. For a mutex, it wakes only waiters that were refused
+	// Rollback marks the Release of an attempt that was lost. For a mutex, it wakes only waiters that were refused
 	// because of this attempt.
-	Withdraw bool
+	Rollback bool
 
 	// Cache, if set, lets the nodes share the arguments that they build. They do not depend on Guard or Long;
 	// a copy that differs in anything else must not keep it.

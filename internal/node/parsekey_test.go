@@ -20,9 +20,9 @@ func FuzzParseKey_InvertsNewKeys(f *testing.F) {
 		}
 		s, rw := m.For(node.Semaphore), m.For(node.Writer)
 		for p, keys := range map[node.Primitive][]string{
-			node.Mutex:     {m.Lock, m.Line, m.Copies},
-			node.Semaphore: {s.Until, s.Line, s.Copies},
-			node.Writer:    {rw.Readers, rw.Writer, rw.Line, rw.Copies},
+			node.Mutex:     {m.Lock, m.Queue, m.Copies},
+			node.Semaphore: {s.Expiries, s.Queue, s.Copies},
+			node.Writer:    {rw.Readers, rw.Writer, rw.Queue, rw.Copies},
 		} {
 			for _, key := range keys {
 				ref, ok := node.ParseKey(prefix, key)
@@ -31,7 +31,7 @@ func FuzzParseKey_InvertsNewKeys(f *testing.F) {
 				}
 			}
 		}
-		for _, key := range []string{m.Fence, m.Seats, s.Issued, m.Gone("holder"), node.RecordKey(prefix)} {
+		for _, key := range []string{m.Fence, m.Waiters, s.Issued, m.Tombstone("holder"), node.RecordKey(prefix)} {
 			if ref, ok := node.ParseKey(prefix, key); ok {
 				t.Errorf("ParseKey(%q, %q) = %v, want no lock", prefix, key, ref)
 			}

@@ -28,7 +28,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		op.Slot, op.Ranked, c.slot = int(e.chance(int64(req.Permits))), req.Ranked, -1
 	}
 	a := c.put(op)
-	res := a.wait(ctx, req.Limit)
+	res := a.wait(ctx, req.Timeout)
 	roundTrip := max(0, e.clock.Since(start)-res.stalled)
 	if res.Won() && req.Primitive == node.Semaphore {
 		a, res = c.settleSlot(ctx, a, res, start)
@@ -43,7 +43,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		res = e.timed(res, req.TTL, start)
 	}
 	if !res.Won() {
-		c.Withdraw(0)
+		c.ReleaseAsync(0)
 		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
 		return nil, res
 	}
@@ -65,15 +65,15 @@ func (c *Claim) acquireOp(start drift.Instant) *node.Op {
 	op := c.op(node.Acquire, c.req.TTL)
 	op.Floor, op.Ticket, op.Fair = start.Wall.UnixMicro(), c.req.Ticket, c.req.Fair
 	if d := c.req.Replaces; d != nil {
-		op.Replaces, op.Mark = d.Holder, d.TTL
+		op.Replaces, op.TombstoneTTL = d.Holder, d.TTL
 	}
 	return op
 }
 
 // timed completes the result of a round that was won. If no time is left, there is no lease.
 func (e *Engine) timed(res Result, ttl time.Duration, start drift.Instant) Result {
-	res.Start, res.Span, res.Left = start, e.Span(ttl), e.validity(ttl, start)
-	res.Late = res.Left <= 0
+	res.Start, res.Validity, res.Remaining = start, e.MaxValidity(ttl), e.validity(ttl, start)
+	res.Late = res.Remaining <= 0
 	return res
 }
 
@@ -107,9 +107,9 @@ func (c *Claim) put(op *node.Op) *acquisition {
 // Reply counts the answer of one node.
 func (a *acquisition) Reply(call *node.Call) {
 	v := a.engine.answer(call)
-	a.engine.guard.Saw(v)
-	if v.Open {
-		a.engine.Recall()
+	a.engine.guard.ObserveVote(v)
+	if v.Unresolved {
+		a.engine.ResolveQuarantine()
 	}
 	c := a.claim
 	a.count(c.believe(call, v))
@@ -158,7 +158,7 @@ func (c *Claim) tidy(i int, v node.Vote) {
 		c.repairAt(i, c.op(node.Repair, c.longest))
 	}
 	if c.req.Ticket != nil {
-		c.engine.leaveLine(i, c.op(node.Leave, 0), c.req.Ticket)
+		c.engine.leaveLine(i, c.op(node.Dequeue, 0), c.req.Ticket)
 	}
 }
 
@@ -182,7 +182,7 @@ func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, 
 			op.Ticket = &seen
 		}
 		a = c.put(op)
-		if res = a.wait(ctx, c.req.Limit); res.Won() {
+		if res = a.wait(ctx, c.req.Timeout); res.Won() {
 			c.slot = slot
 			return a, res
 		}

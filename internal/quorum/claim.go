@@ -12,19 +12,19 @@ import (
 
 // Request says what to acquire.
 type Request struct {
-	Primitive node.Primitive
-	Keys      []node.Keys   // of the names, sorted
-	Permits   int           // of a semaphore: the number of slots, as this holder knows it
-	Holder    string        // id of this attempt, never used before
-	TTL       time.Duration // of the lock on every node
-	Least     time.Duration // of a mutex: its minimum hold
-	Idle      time.Duration // how long the fence counter stays after the lease; 0: for ever
-	Limit     time.Duration // how long a round waits for answers
-	Ticket    *node.Ticket  // of the waiter, if the caller waits
-	Fair      bool          // without a ticket: do not pass anybody who waits
-	Ranked    bool          // of a semaphore: ask for the slot of the ticket's rank in line, not for a random one
-	Replaces  *Detached     // of a mutex: take the lock over from this claim, or fail
-	OnAdmit   func()        // if set, Acquire calls it after waiting for the in-flight limit, before it sends anything
+	Primitive    node.Primitive
+	Keys         []node.Keys   // of the names, sorted
+	Permits      int           // of a semaphore: the number of slots, as this holder knows it
+	Holder       string        // id of this attempt, never used before
+	TTL          time.Duration // of the lock on every node
+	MinHold      time.Duration // of a mutex: its minimum hold
+	FenceIdleTTL time.Duration // how long the fence counter stays after the lease; 0: for ever
+	Timeout      time.Duration // how long a round waits for answers
+	Ticket       *node.Ticket  // of the waiter, if the caller waits
+	Fair         bool          // without a ticket: do not pass anybody who waits
+	Ranked       bool          // of a semaphore: ask for the slot of the ticket's rank in line, not for a random one
+	Replaces     *Detached     // of a mutex: take the lock over from this claim, or fail
+	OnAdmit      func()        // if set, Acquire calls it after waiting for the in-flight limit, before it sends anything
 }
 
 // Claim is what one holder has, or may have, on the nodes. It begins with the first message and ends when the last
@@ -66,9 +66,9 @@ func (c *Claim) Primitive() node.Primitive {
 	return c.primitive
 }
 
-// Longest returns the longest TTL that was sent to a node. After this time, nothing is left there, even without a
+// LongestTTL returns the longest TTL that was sent to a node. After this time, nothing is left there, even without a
 // release.
-func (c *Claim) Longest() time.Duration { return c.longest }
+func (c *Claim) LongestTTL() time.Duration { return c.longest }
 
 // Extend asks for ttl from now on. Call Wait for the result, before any other operation on the claim.
 func (c *Claim) Extend(ttl time.Duration) *Extension {
@@ -128,7 +128,7 @@ func (x *Extension) Ready(after time.Duration) bool {
 	if x.latest != x {
 		after = x.claim.engine.clock.Since(x.latest.start)
 	}
-	limit := x.claim.req.Limit
+	limit := x.claim.req.Timeout
 	return after >= limit && (after >= connecting*limit || !x.latest.round.isConnecting())
 }
 
@@ -151,7 +151,7 @@ func (x *Extension) Wait(ctx context.Context) Result {
 	for {
 		r := x.latest.round
 		r.used = e.clock.Since(x.latest.start) // the caller may have waited for other extensions first
-		res := r.wait(ctx, x.claim.req.Limit)
+		res := r.wait(ctx, x.claim.req.Timeout)
 		if !res.Won() {
 			r.drop()
 			return res
@@ -182,9 +182,9 @@ func (x *Extension) Reply(call *node.Call) {
 	}
 }
 
-// Torn reports whether a node has answered that it does not have the claim, or has not voted, and was not repaired
+// NeedsRepair reports whether a node has answered that it does not have the claim, or has not voted, and was not repaired
 // since. An extension may repair it.
-func (c *Claim) Torn() bool {
+func (c *Claim) NeedsRepair() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.ContainsFunc(c.traces, func(t trace) bool {
@@ -196,7 +196,7 @@ func (c *Claim) Torn() bool {
 // Verify asks the nodes whether they still have the claim.
 func (c *Claim) Verify(ctx context.Context) Result {
 	r := c.engine.put(c.op(node.Verify, 0), nil)
-	res := r.wait(ctx, c.req.Limit)
+	res := r.wait(ctx, c.req.Timeout)
 	if !res.Won() {
 		r.drop()
 	}
@@ -208,15 +208,15 @@ func (c *Claim) op(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,
 		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard,
-		Long: c.engine.guard.IsLong(c.longest) || c.foreign && c.engine.guard.IsOn(),
+		Long: c.engine.guard.IsLong(c.longest) || c.foreign && c.engine.guard.Enabled(),
 	}
-	for _, d := range [...]time.Duration{ttl, c.req.Least} {
+	for _, d := range [...]time.Duration{ttl, c.req.MinHold} {
 		if !op.Guard.IsLong(d) {
-			op.Stays = max(op.Stays, d)
+			op.Lifetime = max(op.Lifetime, d)
 		}
 	}
-	if c.req.Idle > 0 {
-		op.Retain = c.longest + c.req.Idle
+	if c.req.FenceIdleTTL > 0 {
+		op.CounterTTL = c.longest + c.req.FenceIdleTTL
 	}
 	return op
 }
@@ -238,7 +238,7 @@ func (t *trace) follow(call *node.Call) {
 		switch v, answered := c.Vote(); {
 		case !answered:
 			earlier = append(earlier, c)
-		case v.Fate == node.InDoubt:
+		case v.Delivery == node.InDoubt:
 			t.doubts++
 		case v.Verdict == node.Granted:
 			t.set = true

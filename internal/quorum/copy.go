@@ -9,10 +9,10 @@ import (
 // copyLongLocks copies the long locks of every other node that has replied to node dst, whose quarantine is unresolved.
 // It returns false if it could not finish, or if another client is already copying. It skips a source that fails
 // if the others are enough witnesses.
-func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
+func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	stored := true
 	store := func(page *node.Page) bool {
-		stored = e.call(dst, &node.Op{Kind: node.Copy, Guard: e.guard, Seen: states[dst].Record, Page: page}).Verdict == node.Granted
+		stored = e.call(dst, &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}).Verdict == node.Granted
 		return stored
 	}
 	var sources []int
@@ -41,7 +41,7 @@ func (e *Engine) copyLongLocks(states []*node.Memory, dst int) bool {
 // visited all of them. A node whose record changes may have lost entries, so that ends the scan.
 func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
 	for page := new(node.Page); ; {
-		m := e.call(i, &node.Op{Kind: node.List, Guard: e.guard, Page: page}).Memory
+		m := e.call(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
 		if m == nil || m.Record != record && record != "" { // it is empty without permission to use INFO
 			return false
 		}

@@ -79,7 +79,7 @@ func (d *debts) forgive() {
 	now, kept := time.Now(), 0
 	d.owed = slices.DeleteFunc(d.owed, func(w *withdrawal) bool {
 		if kept == mostOwed || w.expired(now) {
-			w.claim.engine.Leave()
+			w.claim.engine.EndOp()
 			return true
 		}
 		kept++

@@ -21,10 +21,10 @@ type Engine struct {
 	lining *admission // for heartbeats of waiters
 	exits  []gate     // by node: for removals of tickets
 	clock  drift.Clock
-	chance drift.Chance
+	chance drift.Rand
 	factor float64
 	timers sync.Pool                             // *time.Timer, stopped; every round takes one
-	guard  *node.Guard                           // nil: every node may vote
+	guard  *node.RestartGuard                    // nil: every node may vote
 	limit  time.Duration                         // for asking the nodes what they remember
 	watch  func(i int, k node.Kind, v node.Vote) // may be nil
 
@@ -43,7 +43,7 @@ type Engine struct {
 }
 
 // New returns an engine over nodes. For factor see drift.Validity.
-func New(nodes []node.Node, clock drift.Clock, rand drift.Chance, factor float64) *Engine {
+func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) *Engine {
 	draining := make(chan struct{})
 	e := &Engine{
 		nodes: nodes, clock: clock, chance: rand, factor: factor, debts: make([]debts, len(nodes)), busy: 1,
@@ -71,14 +71,14 @@ func (e *Engine) Stop() error {
 	return e.workers.Wait()
 }
 
-// Watch calls f with every answer of a node, and with the node's index. f must not block. Call Watch before the first
+// OnReply calls f with every answer of a node, and with the node's index. f must not block. Call OnReply before the first
 // operation.
-func (e *Engine) Watch(f func(i int, k node.Kind, v node.Vote)) { e.watch = f }
+func (e *Engine) OnReply(f func(i int, k node.Kind, v node.Vote)) { e.watch = f }
 
 // answer returns the answer of a node, and tells the watcher.
 func (e *Engine) answer(c *node.Call) node.Vote {
 	v, _ := c.Vote()
-	e.unresponsive[c.Node].Store(v.Fate != node.Done)
+	e.unresponsive[c.Node].Store(v.Delivery != node.Replied)
 	if e.watch != nil {
 		e.watch(c.Node, c.Op.Kind, v)
 	}
@@ -88,9 +88,9 @@ func (e *Engine) answer(c *node.Call) node.Vote {
 // Nodes returns the engine's nodes. Votes are in the same order.
 func (e *Engine) Nodes() []node.Node { return e.nodes }
 
-// Enter begins an operation, and Leave ends it. Drain waits for it, and so for its withdrawals too. If Enter returns
+// BeginOp begins an operation, and Leave ends it. Drain waits for it, and so for its withdrawals too. If BeginOp returns
 // false, the engine has ended. Then the operation must not begin, and Leave must not be called.
-func (e *Engine) Enter() bool {
+func (e *Engine) BeginOp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
@@ -100,8 +100,8 @@ func (e *Engine) Enter() bool {
 	return true
 }
 
-// Leave ends an operation.
-func (e *Engine) Leave() { e.add(-1) }
+// EndOp ends an operation.
+func (e *Engine) EndOp() { e.add(-1) }
 
 // add changes the number of operations under way. At 0, the engine ends.
 func (e *Engine) add(n int) {
@@ -120,7 +120,7 @@ func (e *Engine) Drain(ctx context.Context) {
 		e.debts[i].close()
 	}
 	close(e.draining)
-	e.Leave()
+	e.EndOp()
 	select {
 	case <-e.drained:
 	case <-ctx.Done():
@@ -144,8 +144,10 @@ func (e *Engine) over() bool {
 	return e.closed
 }
 
-// Span returns how long a lease of ttl is valid, from the start of its round.
-func (e *Engine) Span(ttl time.Duration) time.Duration { return drift.Validity(ttl, 0, e.factor) }
+// MaxValidity returns how long a lease of ttl is valid, from the start of its round.
+func (e *Engine) MaxValidity(ttl time.Duration) time.Duration {
+	return drift.Validity(ttl, 0, e.factor)
+}
 
 // timer returns a timer that fires after d.
 func (e *Engine) timer(d time.Duration) *time.Timer {

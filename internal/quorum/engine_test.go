@@ -93,7 +93,7 @@ func request(t *testing.T, holder string) quorum.Request {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return quorum.Request{Keys: []node.Keys{keys}, Holder: holder, TTL: 10 * time.Second, Idle: time.Hour, Limit: limit}
+	return quorum.Request{Keys: []node.Keys{keys}, Holder: holder, TTL: 10 * time.Second, FenceIdleTTL: time.Hour, Timeout: limit}
 }
 
 // outOfReach returns the replies of a node that loses the answers to acquires. From then on it is down, until up is
@@ -222,11 +222,11 @@ func TestALostRoundIsWithdrawn(t *testing.T) {
 				t.Errorf("node %d was asked %v, want %v", i, got, want)
 			}
 		}
-		if ps[6].calls[0].Fate() != node.Unsent {
+		if ps[6].calls[0].Delivery() != node.Unsent {
 			t.Error("what was queued was not taken back")
 		}
 		for i, want := range map[int]time.Duration{0: 0, 2: 10 * time.Second, 4: 0, 5: 0} {
-			if op := ps[i].op(1); op.Mark != want || op.Holder != "a" {
+			if op := ps[i].op(1); op.TombstoneTTL != want || op.Holder != "a" {
 				t.Errorf("node %d: release %+v, want a mark of %v: only what was sent in vain can arrive late", i, op, want)
 			}
 		}
@@ -251,7 +251,7 @@ func TestAWithdrawalIsRepeatedUntilItIsAnswered(t *testing.T) {
 		if len(ps[0].asked()) != n {
 			t.Error("it went on after the answer")
 		}
-		if op := ps[0].op(n - 1); op.Kind != node.Release || op.Mark == 0 || op.MarkAlways {
+		if op := ps[0].op(n - 1); op.Kind != node.Release || op.TombstoneTTL == 0 || op.ForceTombstone {
 			t.Errorf("the last release was %+v", op)
 		}
 		e.Drain(t.Context())
@@ -390,13 +390,13 @@ func TestANodeThatGivesNoAnswerIsAskedForOneWithdrawalAtATime(t *testing.T) {
 func TestWaitersJoinAndLeaveACrowdAtATime(t *testing.T) {
 	const waiters = 2000
 	for kind, f := range map[node.Kind]func(e *quorum.Engine, req quorum.Request){
-		node.Join:  func(e *quorum.Engine, req quorum.Request) { e.JoinLine(context.Background(), req) },
-		node.Leave: (*quorum.Engine).LeaveLine,
+		node.Enqueue: func(e *quorum.Engine, req quorum.Request) { e.Enqueue(context.Background(), req) },
+		node.Dequeue: (*quorum.Engine).Dequeue,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ps, e := puppets(1)
 			req := request(t, "a")
-			req.Ticket, req.Limit = &node.Ticket{Waiter: "a"}, time.Hour
+			req.Ticket, req.Timeout = &node.Ticket{Waiter: "a"}, time.Hour
 			for range waiters {
 				go f(e, req)
 			}
@@ -423,7 +423,7 @@ func TestDrainLeavesACrowdOfTickets(t *testing.T) {
 		req := request(t, "a")
 		req.Ticket = &node.Ticket{Waiter: "a"}
 		for range 2000 {
-			e.LeaveLine(req)
+			e.Dequeue(req)
 		}
 		drained := false
 		go func() {
@@ -469,7 +469,7 @@ func TestWhatSettlesAWithdrawal(t *testing.T) {
 				ps[0].answer(0, *tt.acquire)
 				synctest.Wait()
 				if a.claim != nil {
-					a.claim.Withdraw(0)
+					a.claim.ReleaseAsync(0)
 				}
 			} else {
 				cancel() // withdraws at once
@@ -484,7 +484,7 @@ func TestWhatSettlesAWithdrawal(t *testing.T) {
 			cancel()
 			var marks []bool
 			for i := 1; i < len(ps[0].asked()); i++ {
-				marks = append(marks, ps[0].op(i).Mark > 0)
+				marks = append(marks, ps[0].op(i).TombstoneTTL > 0)
 			}
 			if !slices.Equal(marks, tt.marks) {
 				t.Errorf("%s: releases with marks %v, want %v", tt.name, marks, tt.marks)
@@ -504,7 +504,7 @@ func TestALeaseThatIsUsedUpWhileItIsAcquiredIsNone(t *testing.T) {
 		}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		req := request(t, "a")
-		req.TTL, req.Limit = 500*time.Millisecond, time.Second
+		req.TTL, req.Timeout = 500*time.Millisecond, time.Second
 		claim, res := e.Acquire(t.Context(), req)
 		if claim != nil || !res.Late || res.Won() {
 			t.Fatalf("%v %+v", claim, res)
@@ -550,7 +550,7 @@ func TestOnlyNodesThatLostTheLeaseAreRepairedAndOnlyByAQuorum(t *testing.T) {
 		if strings.Contains(fmt.Sprint(ms[0].Keys(), ms[1].Keys()), "lock:x ") || len(ms[0].Keys())+len(ms[1].Keys()) > 0 {
 			t.Errorf("a lost lease was created again: %q %q", ms[0].Keys(), ms[1].Keys())
 		}
-		claim.Withdraw(0)
+		claim.ReleaseAsync(0)
 		if keys := ms[2].Keys(); slices.Contains(keys, "lock:x") {
 			t.Errorf("the rest was not withdrawn: %q", keys)
 		}

@@ -20,35 +20,35 @@ const (
 	tries = 3
 )
 
-// Guard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
-// Recall waits for answers. Call Guard before the first operation.
-func (e *Engine) Guard(g *node.Guard, limit time.Duration) {
+// SetRestartGuard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
+// Recall waits for answers. Call SetRestartGuard before the first operation.
+func (e *Engine) SetRestartGuard(g *node.RestartGuard, limit time.Duration) {
 	e.guard, e.limit = g, limit
-	g.OnUnresolved = func() { e.Recall() }
+	g.OnUnresolved = func() { e.ResolveQuarantine() }
 }
 
-// Meet waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
-func (e *Engine) Meet(ctx context.Context, limit time.Duration) bool {
+// AwaitQuarantine waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
+func (e *Engine) AwaitQuarantine(ctx context.Context, limit time.Duration) bool {
 	timer := e.timer(limit)
 	defer e.spare(timer)
 	select {
-	case <-e.Recall():
+	case <-e.ResolveQuarantine():
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
 }
 
-// Recall finds out how long silent nodes must stay silent, and tells them. It does this in the background, and closes
+// ResolveQuarantine finds out how long silent nodes must stay silent, and tells them. It does this in the background, and closes
 // the channel when all of them that answer know it.
-func (e *Engine) Recall() <-chan struct{} {
+func (e *Engine) ResolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.looking == nil && !e.closed {
 		e.looking = make(chan struct{})
 		e.busy++
 		go func() {
-			defer e.Leave()
+			defer e.EndOp()
 			e.recallAll()
 			e.mu.Lock()
 			defer e.mu.Unlock()
@@ -70,7 +70,7 @@ func (e *Engine) recallAll() {
 	for pause, incomplete := glance, 0; ; {
 		start := e.clock.Now()
 		res, _ := e.survey(context.Background(), e.limit, func(i int) *node.Op {
-			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Seen: told[i].Seen, TTL: told[i].TTL, Again: pause == span}
+			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Expected: told[i].Expected, TTL: told[i].TTL, RestartQuarantine: pause == span}
 		})
 		states := newRestartStates(res.Votes, e.clock.Since(start))
 		incomplete++
@@ -96,17 +96,17 @@ func (e *Engine) recallAll() {
 // how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their resolution.
 func (e *Engine) prepareResolutions(told []node.Op, states restartStates, retried bool) (open, known, missed int) {
 	for i, m := range states.nodes {
-		if m == nil && told[i].Seen != "" {
+		if m == nil && told[i].Expected != "" {
 			missed++
 			continue
 		}
 		told[i] = node.Op{}
-		if m == nil || !m.Record.IsOpen() {
+		if m == nil || !m.Record.Unresolved() {
 			continue
 		}
 		open++
 		if left, ok := states.quarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
-			told[i] = node.Op{Seen: m.Record, TTL: left}
+			told[i] = node.Op{Expected: m.Record, TTL: left}
 			known++
 		}
 	}

@@ -20,7 +20,7 @@ type busy struct {
 }
 
 func (n busy) Put(c *node.Call) {
-	if c.Op.Seen == "" {
+	if c.Op.Expected == "" {
 		n.Node.Put(c)
 		return
 	}
@@ -33,11 +33,11 @@ func TestACallerThatGivesUpLetsAllNewMastersIn(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
 		nodes := []node.Node{memnode.New("a", limit), busy{memnode.New("b", limit), giveUp}, busy{memnode.New("c", limit), giveUp}}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
-		e.Guard(node.NewGuard("lock", time.Minute), limit)
-		if _, res := e.Acquire(ctx, request(t, "a")); !res.VoteSoon() {
+		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), limit)
+		if _, res := e.Acquire(ctx, request(t, "a")); !res.QuarantineEndsSoon() {
 			t.Fatalf("new masters have voted: %+v", res)
 		}
-		e.Meet(ctx, limit)
+		e.AwaitQuarantine(ctx, limit)
 		time.Sleep(limit)
 		if _, res := e.Acquire(t.Context(), request(t, "b")); !res.Won() {
 			t.Errorf("the next caller: %+v", res.Votes)

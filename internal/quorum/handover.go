@@ -26,9 +26,9 @@ func (c *Claim) releasePredecessor() {
 		traces:  make([]trace, len(c.traces)),
 	}
 	unknown := new(node.Call)
-	unknown.Preset(node.Vote{Fate: node.InDoubt})
+	unknown.Preset(node.Vote{Delivery: node.InDoubt})
 	for i := range old.traces {
 		old.traces[i] = trace{call: unknown, set: true}
 	}
-	old.Withdraw(0)
+	old.ReleaseAsync(0)
 }

@@ -17,7 +17,7 @@ type overlap struct {
 
 // isSlow reports whether a round that began at start needs confirmation.
 func (e *Engine) isSlow(start drift.Instant) bool {
-	return e.guard.IsOn() && e.clock.Since(start) > span
+	return e.guard.Enabled() && e.clock.Since(start) > span
 }
 
 // confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.
@@ -30,11 +30,11 @@ func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Res
 			if c.mayConfirm(&acquired.calls[i]) {
 				r.ask(n, i, op, r)
 			} else {
-				r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Fate: node.Unsent})
+				r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Unsent})
 				r.count(node.Refused)
 			}
 		}
-		res = r.wait(ctx, c.req.Limit)
+		res = r.wait(ctx, c.req.Timeout)
 		r.drop()
 	}
 	if !res.Won() {
@@ -67,5 +67,5 @@ func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
 			twice[i], o.granted[i] = o.granted[i] == setter, setter
 		}
 	}
-	return Most(twice)
+	return HasMajority(twice)
 }

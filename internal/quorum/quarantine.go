@@ -13,14 +13,14 @@ const minQuarantine = 2 * time.Second
 
 // restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
 type restartStates struct {
-	nodes []*node.Memory // nil if the node did not reply
-	took  time.Duration  // to collect the replies
+	nodes []*node.RestartState // nil if the node did not reply
+	took  time.Duration        // to collect the replies
 }
 
 func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
-	s := restartStates{nodes: make([]*node.Memory, len(votes)), took: took}
+	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took}
 	for i := range votes {
-		s.nodes[i] = votes[i].Memory
+		s.nodes[i] = votes[i].Restart
 	}
 	return s
 }
@@ -32,30 +32,30 @@ func (s restartStates) quarantine(i int, retried bool) (left time.Duration, ok b
 		return 0, true
 	}
 	n, m := len(s.nodes), s.nodes[i]
-	if m.Ago < s.took+span { // the others may not have seen a round that was in flight
+	if m.Age < s.took+span { // the others may not have seen a round that was in flight
 		return 0, false
 	}
 	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
 	witnesses, left := s.witnesses()
 	enough := witnesses >= min(Size(n), n-1)
-	_, maxTTL := m.Record.Silence()
+	_, maxTTL := m.Record.Quarantine()
 	switch {
 	case enough && m.Behind <= span: // a clock that is behind expires locks early once it is corrected
-	case m.Ago <= maxTTL:
+	case m.Age <= maxTTL:
 		return 0, false
 	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
 		return 0, false
 	case m.Behind > span: // the clocks disagree, so Ago may be too large
-		left = max(left, s.outlasting(m.Ago))
+		left = max(left, s.outlasting(m.Age))
 	default:
-		left = s.outlasting(m.Ago)
+		left = s.outlasting(m.Age)
 	}
-	return max(left, minQuarantine-m.Ago), true
+	return max(left, minQuarantine-m.Age), true
 }
 
 // allNew reports whether no node had ever voted when the Check began.
 func (s restartStates) allNew() bool {
-	return !slices.ContainsFunc(s.nodes, func(m *node.Memory) bool { return m == nil || !m.Record.IsNew() || m.Ago < s.took })
+	return !slices.ContainsFunc(s.nodes, func(m *node.RestartState) bool { return m == nil || !m.Record.IsNew() || m.Age < s.took })
 }
 
 func (s restartStates) replies() (n int) {
@@ -70,8 +70,8 @@ func (s restartStates) replies() (n int) {
 // witnesses returns how many nodes know when their locks end, and the time until the last one does.
 func (s restartStates) witnesses() (n int, left time.Duration) {
 	for _, m := range s.nodes {
-		if m != nil && !m.Record.IsOpen() {
-			n, left = n+1, max(left, m.Left)
+		if m != nil && !m.Record.Unresolved() {
+			n, left = n+1, max(left, m.Remaining)
 		}
 	}
 	return n, left
@@ -83,10 +83,10 @@ func (s restartStates) outlasting(age time.Duration) (left time.Duration) {
 	for _, m := range s.nodes {
 		switch {
 		case m == nil:
-		case m.Record.Remembers(), m.Record.IsOpen():
-			left = max(left, min(m.Left, m.Longest-age))
+		case m.Record.Votes(), m.Record.Unresolved():
+			left = max(left, min(m.Remaining, m.Longest-age))
 		default: // it knows when the locks that it lost end, but not when they began
-			left = max(left, m.Left)
+			left = max(left, m.Remaining)
 		}
 	}
 	return left

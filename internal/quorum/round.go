@@ -54,7 +54,7 @@ func (r *round) skip(i int) {
 
 // absent counts node i as one that has nothing to give back, without asking it.
 func (r *round) absent(i int) {
-	r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Fate: node.Unsent})
+	r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Unsent})
 	r.countAbsent()
 }
 
@@ -166,7 +166,7 @@ func (r *round) isConnecting() bool {
 // markUnresponsive records which nodes have let the round time out.
 func (r *round) markUnresponsive() {
 	for i := range r.calls {
-		if r.calls[i].Fate() == node.Pending {
+		if r.calls[i].Delivery() == node.Pending {
 			r.engine.unresponsive[i].Store(true)
 		}
 	}
@@ -199,19 +199,19 @@ type Result struct {
 	Younger     bool          // of a lost acquire: an older one had some of the nodes
 	RoundTrip   time.Duration // of a lost acquire: how long the votes of its first round took
 	Start       drift.Instant // of an acquire or extension that was won: when it began, before the first message
-	Span        time.Duration // how long the lease is valid from Start on
-	Left        time.Duration // how long it is valid from now on
+	Validity    time.Duration // how long the lease is valid from Start on
+	Remaining   time.Duration // how long it is valid from now on
 
 	calls   []node.Call
 	stalled time.Duration // how long the round went on after its last usable vote
 }
 
-// Answer returns what node i has answered so far, even if the round was won. It returns false if there is no answer.
-func (r Result) Answer(i int) (node.Vote, bool) { return r.calls[i].Vote() }
+// Vote returns what node i has answered so far, even if the round was won. It returns false if there is no answer.
+func (r Result) Vote(i int) (node.Vote, bool) { return r.calls[i].Vote() }
 
-// VoteSoon reports whether too few nodes voted, but enough may do so once Engine.Recall is done.
-func (r Result) VoteSoon() bool {
-	return r.Unreachable() && slices.ContainsFunc(r.Votes, func(v node.Vote) bool { return v.Soon })
+// QuarantineEndsSoon reports whether too few nodes voted, but enough may do so once Engine.Recall is done.
+func (r Result) QuarantineEndsSoon() bool {
+	return r.Unreachable() && slices.ContainsFunc(r.Votes, func(v node.Vote) bool { return v.VotesSoon })
 }
 
 // Won reports whether the round was won in time.

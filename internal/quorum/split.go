@@ -29,7 +29,7 @@ func support(votes []node.Vote, holder string) (n int) {
 		switch {
 		case v.Reason == node.Ahead:
 			n++
-		case v.Reason == node.Held && (v.More || strings.TrimPrefix(v.Holder, node.ReleasedPrefix) == holder):
+		case v.Reason == node.Held && (v.Shared || strings.TrimPrefix(v.Holder, node.ReleasedPrefix) == holder):
 			n++
 		case minHold && v.Verdict == node.Unknown && !errors.Is(v.Err, ErrNotAwaited):
 			n++ // only a winner leaves a minimum hold, so the rest of its majority may be among the failed nodes
@@ -60,7 +60,7 @@ func (r *round) isStalled() bool {
 	}
 	unresponsive := 0
 	for i := range r.calls {
-		if r.calls[i].Fate() == node.Pending && r.engine.unresponsive[i].Load() {
+		if r.calls[i].Delivery() == node.Pending && r.engine.unresponsive[i].Load() {
 			unresponsive++
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Survey asks every node and waits for all of them, but no longer than a round with this limit, or until ctx ends. It
+// Broadcast asks every node and waits for all of them, but no longer than a round with this limit, or until ctx ends. It
 // returns the answers and how long each took, by node. Nodes that have not answered are unknown. A survey that finds no
 // quorum on stale connections is repeated once.
-func (e *Engine) Survey(ctx context.Context, op *node.Op, limit time.Duration) (votes []node.Vote, took []time.Duration) {
+func (e *Engine) Broadcast(ctx context.Context, op *node.Op, limit time.Duration) (votes []node.Vote, took []time.Duration) {
 	same := func(int) *node.Op { return op }
 	res, took := e.survey(ctx, limit, same)
 	if e.Reconnect(res) {

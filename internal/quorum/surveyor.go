@@ -8,24 +8,24 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Surveyor runs a long series of surveys. It differs from [Engine.Survey] in two ways. A node that fails to reply is not
+// Broadcaster runs a long series of surveys. It differs from [Engine.Broadcast] in two ways. A node that fails to reply is not
 // asked again, so it costs one timeout in all. And replies bypass [Engine.Watch]: the keys may belong to another
 // application, so an error says nothing about the node's health.
 //
-// A Surveyor is not safe for concurrent use.
-type Surveyor struct {
+// A Broadcaster is not safe for concurrent use.
+type Broadcaster struct {
 	engine  *Engine
 	timeout time.Duration
 	skipped []error // by node: why it is no longer asked
 }
 
-// NewSurveyor returns a Surveyor whose rounds have this node timeout.
-func (e *Engine) NewSurveyor(timeout time.Duration) *Surveyor {
-	return &Surveyor{engine: e, timeout: timeout, skipped: make([]error, len(e.nodes))}
+// NewBroadcaster returns a Surveyor whose rounds have this node timeout.
+func (e *Engine) NewBroadcaster(timeout time.Duration) *Broadcaster {
+	return &Broadcaster{engine: e, timeout: timeout, skipped: make([]error, len(e.nodes))}
 }
 
-// Survey runs ops concurrently, and returns the votes by operation and node.
-func (s *Surveyor) Survey(ctx context.Context, ops []*node.Op) [][]node.Vote {
+// Broadcast runs ops concurrently, and returns the votes by operation and node.
+func (s *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vote {
 	all := make([][]node.Vote, len(ops))
 	var wg sync.WaitGroup
 	for i, op := range ops {
@@ -40,7 +40,7 @@ func (s *Surveyor) Survey(ctx context.Context, ops []*node.Op) [][]node.Vote {
 	wg.Wait()
 	for _, votes := range all {
 		for i, v := range votes {
-			if v.Fate != node.Done {
+			if v.Delivery != node.Replied {
 				s.skipped[i] = v.Err
 			}
 		}
@@ -48,7 +48,7 @@ func (s *Surveyor) Survey(ctx context.Context, ops []*node.Op) [][]node.Vote {
 	return all
 }
 
-func (s *Surveyor) runRound(ctx context.Context, op *node.Op) Result {
+func (s *Broadcaster) runRound(ctx context.Context, op *node.Op) Result {
 	r := s.engine.newRound()
 	r.entire = true
 	for i, n := range s.engine.nodes {

@@ -18,8 +18,8 @@ const (
 // nodes, not those that answer.
 func Size(n int) int { return n/2 + 1 }
 
-// Most reports whether a majority of the nodes is marked.
-func Most(nodes []bool) bool {
+// HasMajority reports whether a majority of the nodes is marked.
+func HasMajority(nodes []bool) bool {
 	n := 0
 	for _, is := range nodes {
 		if is {

@@ -7,16 +7,16 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// JoinLine stores the request's ticket, or its heartbeat, on every node. It returns the answers when a majority has
+// Enqueue stores the request's ticket, or its heartbeat, on every node. It returns the answers when a majority has
 // accepted it, or no longer can. Nodes that have not answered by then are unknown.
-func (e *Engine) JoinLine(ctx context.Context, req Request) Result {
+func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 	share, ok := e.lining.enter(ctx, &req)
 	if !ok {
 		return e.unasked()
 	}
 	defer e.lining.leave(share)
-	r := e.put(&node.Op{Kind: node.Join, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
-	res := r.wait(ctx, req.Limit)
+	r := e.put(&node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
+	res := r.wait(ctx, req.Timeout)
 	res.Votes = r.votes(ErrNotAwaited)
 	return res
 }
@@ -33,7 +33,7 @@ func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() 
 	}
 	return func() (res Result) {
 		for _, r := range rounds {
-			if res = r.wait(context.Background(), req.Limit); !res.Won() {
+			if res = r.wait(context.Background(), req.Timeout); !res.Won() {
 				break
 			}
 		}
@@ -41,16 +41,16 @@ func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() 
 	}
 }
 
-// LeaveLine removes the request's ticket from every node. It does not wait.
-func (e *Engine) LeaveLine(req Request) {
+// Dequeue removes the request's ticket from every node. It does not wait.
+func (e *Engine) Dequeue(req Request) {
 	for i := range e.nodes {
-		e.LeaveLineAt(i, req)
+		e.DequeueAt(i, req)
 	}
 }
 
-// LeaveLineAt removes the request's ticket from node i. It does not wait.
-func (e *Engine) LeaveLineAt(i int, req Request) {
-	e.leaveLine(i, &node.Op{Kind: node.Leave, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
+// DequeueAt removes the request's ticket from node i. It does not wait.
+func (e *Engine) DequeueAt(i int, req Request) {
+	e.leaveLine(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
 }
 
 // leaveLine removes a ticket from node i as soon as there is room. It does not wait. A ticket that stays dies without
@@ -67,7 +67,7 @@ func (e *Engine) leaveLine(i int, op *node.Op, ticket *node.Ticket) {
 		if e.exits[i].enter(context.Background()) {
 			e.nodes[i].Put(call)
 		} else {
-			e.Leave()
+			e.EndOp()
 		}
 	}()
 }
@@ -78,5 +78,5 @@ type departure struct{ engine *Engine }
 // Reply notes that the removal is over, whatever the answer.
 func (d departure) Reply(c *node.Call) {
 	d.engine.exits[c.Node].leave()
-	d.engine.Leave()
+	d.engine.EndOp()
 }

@@ -20,7 +20,7 @@ const (
 func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
 	e := c.engine
 	token, agreed := highestNumber(acquired)
-	if Most(agreed) {
+	if HasMajority(agreed) {
 		c.token = token
 		return res
 	}
@@ -38,7 +38,7 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	for attempt := 1; ; attempt++ {
 		c.token = token
 		r := e.put(c.op(node.Raise, 0), agreed)
-		res := r.wait(ctx, c.req.Limit)
+		res := r.wait(ctx, c.req.Timeout)
 		if res.Won() {
 			return res
 		}

@@ -22,8 +22,8 @@ func TestATokenIsAboveEarlierOnesWhateverTheQuorum(t *testing.T) {
 		req := request(t, "far ahead")
 		high := time.Now().UnixMicro() + 3_600_000_000
 		for _, op := range []*node.Op{
-			{Kind: node.Acquire, Keys: req.Keys, Holder: "far ahead", TTL: time.Minute, Retain: time.Hour},
-			{Kind: node.Raise, Keys: req.Keys, Holder: "far ahead", Token: high, Retain: time.Hour},
+			{Kind: node.Acquire, Keys: req.Keys, Holder: "far ahead", TTL: time.Minute, CounterTTL: time.Hour},
+			{Kind: node.Raise, Keys: req.Keys, Holder: "far ahead", Token: high, CounterTTL: time.Hour},
 			{Kind: node.Release, Keys: req.Keys, Holder: "far ahead"},
 		} {
 			if v := ask(ms[0], op); v.Verdict != node.Granted {
@@ -96,7 +96,7 @@ func TestATokenThatSomebodyElseReachedIsNotAccepted(t *testing.T) {
 		if !a.done || !a.res.Won() || a.claim.Token() != raise.Token {
 			t.Errorf("%+v", a)
 		}
-		a.claim.Withdraw(0)
+		a.claim.ReleaseAsync(0)
 		finish(ps, e)
 	})
 }
@@ -160,7 +160,7 @@ func runSchedule(t *testing.T, seed uint64) {
 			defer func() { done <- struct{}{} }()
 			for try := range 12 {
 				req := request(t, fmt.Sprintf("%d-%d", client, try))
-				req.TTL, req.Limit = 300*time.Millisecond, 50*time.Millisecond
+				req.TTL, req.Timeout = 300*time.Millisecond, 50*time.Millisecond
 				if claim, res := e.Acquire(context.Background(), req); res.Won() {
 					from := time.Now()
 					time.Sleep(time.Duration(mine.Int64N(int64(5 * time.Millisecond))))

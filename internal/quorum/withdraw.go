@@ -15,11 +15,11 @@ func (c *Claim) Release(ctx context.Context, rest time.Duration) Result {
 	if c.engine.going.enter(ctx) { // otherwise it is sent all the same
 		defer c.engine.going.leave()
 	}
-	return c.retract(rest).wait(ctx, c.req.Limit)
+	return c.retract(rest).wait(ctx, c.req.Timeout)
 }
 
-// Withdraw gives the claim back like Release, but does not wait.
-func (c *Claim) Withdraw(rest time.Duration) { c.retract(rest) }
+// ReleaseAsync gives the claim back like Release, but does not wait.
+func (c *Claim) ReleaseAsync(rest time.Duration) { c.retract(rest) }
 
 // retract sends a release to every node where the claim has left something or still may. The others were never asked or
 // have refused, so they have nothing to give back, except for the copy of a long lock.
@@ -33,7 +33,7 @@ func (c *Claim) retract(rest time.Duration) *round {
 		if c.traces[i].empty() {
 			r.absent(i)
 			if t := c.req.Ticket; c.held && t != nil && !t.New { // the acquire was not sent, so it did not remove the ticket
-				c.engine.leaveLine(i, c.op(node.Leave, 0), t)
+				c.engine.leaveLine(i, c.op(node.Dequeue, 0), t)
 			}
 		} else {
 			asked++
@@ -69,8 +69,8 @@ func (c *Claim) retract(rest time.Duration) *round {
 // plainRelease returns the release for nodes where no call is in doubt.
 func (c *Claim) plainRelease(rest time.Duration) *node.Op {
 	op := c.op(node.Release, 0)
-	op.Rest, op.Withdraw = rest, !c.held
-	op.Long = op.Long || rest > 0 && op.Guard.IsLong(c.req.Least)
+	op.MinHold, op.Rollback = rest, !c.held
+	op.Long = op.Long || rest > 0 && op.Guard.IsLong(c.req.MinHold)
 	return op
 }
 
@@ -83,7 +83,7 @@ func (c *Claim) releaseOp(i int, plain *node.Op) *node.Op {
 		return plain
 	}
 	marked := *plain
-	marked.Mark, marked.MarkAlways, marked.Cache = c.longest, setters > 1, nil
+	marked.TombstoneTTL, marked.ForceTombstone, marked.Cache = c.longest, setters > 1, nil
 	return &marked
 }
 
@@ -105,14 +105,14 @@ func (t *trace) count() (doubts, setters int) {
 		setters++
 	}
 	for call := range t.all {
-		switch call.Fate() {
+		switch call.Delivery() {
 		case node.InDoubt:
 			doubts++
 			setters++
 		case node.Pending:
 			setters++
-		case node.Done:
-			if v, _ := call.Vote(); v.Verdict != node.Refused && v.Reason != node.Silent {
+		case node.Replied:
+			if v, _ := call.Vote(); v.Verdict != node.Refused && v.Reason != node.Quarantined {
 				setters++ // the error may have come after the lock was set
 			}
 		case node.Unsent:
@@ -149,13 +149,13 @@ func (w *withdrawal) Reply(c *node.Call) {
 	} else if v.Verdict != node.Unknown {
 		debts.answered()
 	}
-	w.mute = v.Fate != node.Done
+	w.mute = v.Delivery != node.Replied
 	if settled && c.Op.Long && !w.began.IsZero() && time.Since(w.began) > span {
 		w.releaseCopies()
 	}
 	switch {
 	case settled, w.last && v.Verdict == node.Unknown, e.over():
-		e.Leave()
+		e.EndOp()
 	case v.Verdict != node.Unknown: // the node has answered, but now the acquire is in doubt: leave a mark
 		w.again()
 	case !debts.add(w):
@@ -183,7 +183,7 @@ func (w *withdrawal) settled(c *node.Call, v node.Vote) bool {
 	}
 	doubts, setters := w.claim.traces[w.node].count()
 	onlyOneCame := v.Verdict == node.Granted && setters == 1
-	return doubts == 0 || onlyOneCame || c.Op.Mark > 0
+	return doubts == 0 || onlyOneCame || c.Op.TombstoneTTL > 0
 }
 
 // expired reports whether the claim has expired on the node. A frozen node may still execute a call when it wakes up,

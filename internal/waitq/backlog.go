@@ -100,10 +100,10 @@ func (s *backlogs) unpark(e *backlogEntry) {
 
 // renew renews the tickets of the parked waiters. Without a quorum it lets all of them poll, so that they dequeue.
 func (s *backlogs) renew(b *backlog) {
-	if !s.engine.Enter() {
+	if !s.engine.BeginOp() {
 		return
 	}
-	defer s.engine.Leave()
+	defer s.engine.EndOp()
 	if wait := s.sendRenewal(b); wait == nil || !wait().Unreachable() {
 		return
 	}

@@ -20,13 +20,13 @@ type Backoff struct {
 }
 
 // delay returns the delay after an attempt, counted from 1.
-func (b Backoff) delay(attempt int, rand drift.Chance) time.Duration {
+func (b Backoff) delay(attempt int, rand drift.Rand) time.Duration {
 	grown := min(float64(b.Delay)*math.Pow(b.Multiplier, float64(attempt-1)), float64(b.MaxDelay))
 	return time.Duration(grown) + rand.Below(2*b.Jitter+1) - b.Jitter
 }
 
 // OutageDelay returns the delay after that many consecutive attempts without a quorum. It at least doubles each time.
-func (b Backoff) OutageDelay(failures int, rand drift.Chance) time.Duration {
+func (b Backoff) OutageDelay(failures int, rand drift.Rand) time.Duration {
 	b.Multiplier = max(b.Multiplier, 2)
 	return b.delay(failures, rand)
 }
@@ -37,7 +37,7 @@ const maxQuickRetries = 7
 
 // splitDelay returns the delay after that many consecutive split votes. The oldest attempt retries as soon as the others
 // have rolled back, and these wait twice as long. The jitter doubles each time.
-func splitDelay(splits int, last quorum.Result, rand drift.Chance) time.Duration {
+func splitDelay(splits int, last quorum.Result, rand drift.Rand) time.Duration {
 	delay := last.RoundTrip
 	if last.Younger {
 		delay *= 2
@@ -47,7 +47,7 @@ func splitDelay(splits int, last quorum.Result, rand drift.Chance) time.Duration
 
 // TryDelay is splitDelay for a try. Callers that got no vote back off exponentially, so that the few that did can find a
 // winner however many callers there are.
-func TryDelay(attempt int, res quorum.Result, rand drift.Chance) time.Duration {
+func TryDelay(attempt int, res quorum.Result, rand drift.Rand) time.Duration {
 	delay := splitDelay(attempt, res, rand)
 	if res.Granted() > 0 {
 		return delay + rand.Below(res.RoundTrip*time.Duration(min(attempt-1, 4))+1)

@@ -98,7 +98,7 @@ func (n *notifier) onMessage(master int, id string) {
 	if w := n.waiters[id]; w != nil {
 		w.onMessage(master)
 	} else if req, known := n.departed[id]; known {
-		n.config.Engine.LeaveLineAt(master, req)
+		n.config.Engine.DequeueAt(master, req)
 	}
 }
 
@@ -122,7 +122,7 @@ func (n *notifier) remove(req quorum.Request) {
 	delete(n.waiters, id)
 	if !n.closed {
 		n.departed[id] = req
-		time.AfterFunc(node.BeatTTL, func() {
+		time.AfterFunc(node.TicketTTL, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			delete(n.departed, id)

@@ -19,7 +19,7 @@ func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
 		return false
 	}
 	ticket := w.ticket
-	if !quorum.Most(w.numbered) {
+	if !quorum.HasMajority(w.numbered) {
 		ticket.Number = 0 // first collect the proposals of the other masters
 		w.storeTicket(ctx, ticket)
 		ticket.Number = w.ticket.Number
@@ -43,7 +43,7 @@ func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
 func (w *Waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
 	w.renewed = time.Now()
 	discard(w.wakeup.poll) // this is a poll
-	res := w.manager.config.Engine.JoinLine(ctx, w.request(ticket))
+	res := w.manager.config.Engine.Enqueue(ctx, w.request(ticket))
 	w.updateTicket(res.Votes)
 	return res
 }
@@ -70,7 +70,7 @@ func (w *Waiter) updateTicket(votes []node.Vote) {
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *Waiter) dequeue() {
 	w.leaveBacklog() // first, so that no renewal restores the ticket
-	w.manager.config.Engine.LeaveLine(w.request(w.ticket))
+	w.manager.config.Engine.Dequeue(w.request(w.ticket))
 	w.enqueued = false
 	w.passTurn()
 }

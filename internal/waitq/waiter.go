@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	heartbeatInterval = node.BeatTTL / 3
+	heartbeatInterval = node.TicketTTL / 3
 	// stagger is how much later each position in the queue retries after the holder's TTL.
 	stagger = 20 * time.Millisecond
 	// pollInterval is the mean delay between attempts of the first waiter while pub/sub is unavailable.

@@ -18,7 +18,7 @@ import (
 type Config struct {
 	Engine *quorum.Engine
 	Prefix string // of keys and channels
-	Rand   drift.Chance
+	Rand   drift.Rand
 	Closed <-chan struct{} // ends all waits
 
 	// OnSubscribeError is called when a master cannot deliver wake-ups. It must not block.

@@ -30,7 +30,7 @@ func (w *wakeup) onMessage(master int) {
 	defer w.mu.Unlock()
 	w.wokenBy[master] = true
 	switch {
-	case quorum.Most(w.wokenBy):
+	case quorum.HasMajority(w.wokenBy):
 		signal(w.woken)
 	case w.wakeTimer == nil:
 		w.wakeTimer = time.AfterFunc(coalesceDelay, func() { signal(w.woken) })

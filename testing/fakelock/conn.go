@@ -31,7 +31,7 @@ func (c *conn) Scan(ctx context.Context, substring string, keep func(key string)
 // Put applies any pending Hold or Lose and forwards the call to the master.
 func (c *conn) Put(call *node.Call) {
 	switch call.Op.Kind {
-	case node.Raise, node.Extend, node.Repair, node.Release, node.Leave:
+	case node.Raise, node.Extend, node.Repair, node.Release, node.Dequeue:
 		// Hold does not affect current holders or departing waiters.
 	case node.Verify:
 		if c.fake.isLosing(node.IDOf(call.Op.Holder)) {

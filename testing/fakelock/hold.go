@@ -70,7 +70,7 @@ func (f *Fake) releaseBlockers(m *memnode.Master, l lock) {
 			m.Run(blockerOp(node.Release, p, l.keys, i))
 		}
 		if p == node.Writer {
-			m.Run(blockerOp(node.Leave, p, l.keys, 0))
+			m.Run(blockerOp(node.Dequeue, p, l.keys, 0))
 		}
 	}
 }
@@ -148,7 +148,7 @@ func (f *Fake) placeBlockers(m *memnode.Master, op *node.Op, keys node.Keys) {
 func blockerOp(kind node.Kind, p node.Primitive, keys node.Keys, i int) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Slot: -1,
-		Holder: fmt.Sprintf("somebody else %d", i), TTL: blockerTTL, Retain: blockerTTL,
+		Holder: fmt.Sprintf("somebody else %d", i), TTL: blockerTTL, CounterTTL: blockerTTL,
 	}
 	if p == node.Writer && kind != node.Release { // a queued writer keeps new readers out
 		op.Ticket = &node.Ticket{Waiter: op.Holder, Settled: true}
@@ -166,9 +166,9 @@ func (f *Fake) ResetQueues(names ...string) {
 		for _, p := range []node.Primitive{node.Mutex, node.Semaphore, node.Writer} { // readers share the writers' queue
 			keys := l.keys.For(p)
 			for _, n := range f.nodes {
-				n.master.Evict(keys.Line)
-				n.master.Evict(keys.Seats)
-				n.master.Evict(keys.Next)
+				n.master.Evict(keys.Queue)
+				n.master.Evict(keys.Waiters)
+				n.master.Evict(keys.Reservation)
 			}
 		}
 	}

@@ -138,9 +138,9 @@ func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 	switch op := ops[0]; {
 	case op.Kind == node.Check:
 		m.known = op.Guard.Record
-	case op.Guard.IsOn() && m.known != op.Guard.Record: // a real client asks when it connects
+	case op.Guard.Enabled() && m.known != op.Guard.Record: // a real client asks when it connects
 		v := m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
-		op.Guard.Connected(v.Memory)
+		op.Guard.Connected(v.Restart)
 	}
 	m.store.now = m.clock.now()
 	failed := func(err error) node.Vote { return node.Failed(err, true) }

@@ -43,7 +43,7 @@ func acquire(t *testing.T, holder string, ttl time.Duration) *node.Op {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: ttl, Floor: time.Now().UnixMicro(), Retain: time.Hour}
+	return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: ttl, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
 }
 
 func TestALockEndsAfterItsLastMillisecond(t *testing.T) {
@@ -77,7 +77,7 @@ func TestACounterLivesAsLongAsTheLongestThatWasAsked(t *testing.T) {
 			n := memnode.New("m", limit)
 			for _, retain := range tt.retain {
 				op := acquire(t, "a", time.Second)
-				op.Retain = retain
+				op.CounterTTL = retain
 				nodetest.Ask(n, op)
 			}
 			fence := acquire(t, "a", time.Second).Keys[0].Fence
@@ -99,7 +99,7 @@ type recorder struct {
 }
 
 func (r *recorder) Reply(c *node.Call) {
-	r.fate.Store(uint32(c.Fate()) + 1)
+	r.fate.Store(uint32(c.Delivery()) + 1)
 	r.at.Store(time.Now().UnixNano())
 }
 
@@ -150,7 +150,7 @@ func TestAStoppedMasterRefusesAndForgetsNothing(t *testing.T) {
 	n := memnode.New("m", limit)
 	nodetest.Ask(n, acquire(t, "a", time.Minute))
 	n.Stop()
-	if v := nodetest.Ask(n, acquire(t, "b", time.Minute)); v.Fate != node.Unsent || v.Err == nil {
+	if v := nodetest.Ask(n, acquire(t, "b", time.Minute)); v.Delivery != node.Unsent || v.Err == nil {
 		t.Errorf("a stopped master answered %+v", v)
 	}
 	n.Start()
@@ -178,7 +178,7 @@ func TestWhatIsUnderWayIsInDoubtWhenTheMasterStops(t *testing.T) {
 		_ = end()
 		synctest.Wait()
 		n.Start()
-		if v := nodetest.Ask(n, acquire(t, "b", time.Minute)); v.Fate != node.Unsent {
+		if v := nodetest.Ask(n, acquire(t, "b", time.Minute)); v.Delivery != node.Unsent {
 			t.Errorf("a closed master answered %+v", v)
 		}
 	})
@@ -232,7 +232,7 @@ func TestExpiredKeysArePurged(t *testing.T) {
 		for i := range 30_000 {
 			op := acquire(t, "a", 10*time.Millisecond)
 			op.Keys[0], _ = node.NewKeys("lock", string(rune(i)))
-			op.Retain = 10 * time.Millisecond
+			op.CounterTTL = 10 * time.Millisecond
 			nodetest.Ask(n, op)
 			if i%1000 == 0 {
 				time.Sleep(20 * time.Millisecond)

@@ -21,9 +21,9 @@ func TestQueue_NumbersExceedRemovedTickets(t *testing.T) {
 			return m.Run(&node.Op{Kind: kind, Keys: []node.Keys{keys}, Ticket: &ticket})
 		}
 		first := node.Ticket{Waiter: "first", Number: time.Now().Add(time.Hour).UnixMicro()}
-		run(node.Join, first)
-		run(node.Leave, first)
-		if got := run(node.Join, node.Ticket{Waiter: "second"}).Ticket; got <= first.Number {
+		run(node.Enqueue, first)
+		run(node.Dequeue, first)
+		if got := run(node.Enqueue, node.Ticket{Waiter: "second"}).Ticket; got <= first.Number {
 			t.Errorf("ticket %d follows %d", got, first.Number)
 		}
 	})

@@ -20,14 +20,14 @@ import (
 func batchingWire(t *testing.T, opt *redis.Options) *wire {
 	t.Helper()
 	w := openWire(t, opt)
-	seen := sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard})[0].Memory.Record
-	sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard, Seen: seen})
+	seen := sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard})[0].Restart.Record
+	sendAll(w, &node.Op{Kind: node.Check, Guard: batchGuard, Expected: seen})
 	return w
 }
 
 func openWire(t *testing.T, opt *redis.Options) *wire {
 	t.Helper()
-	n := new(Fleet).Open(opt.Addr, opt, limit)
+	n := new(ServerRegistry).Open(opt.Addr, opt, limit)
 	c, err := n.login(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -61,11 +61,11 @@ func wantVotes(t *testing.T, votes []node.Vote, want ...string) {
 	}
 }
 
-var batchGuard = node.NewGuard("lock", time.Hour)
+var batchGuard = node.NewRestartGuard("lock", time.Hour)
 
 func guardedOp(kind node.Kind, name string) *node.Op {
 	o := op(kind, name, "holder of "+name)
-	o.Guard, o.Stays = batchGuard, o.TTL
+	o.Guard, o.Lifetime = batchGuard, o.TTL
 	return o
 }
 
@@ -78,7 +78,7 @@ func TestConformance_Batches(t *testing.T) {
 	s, clock := redistest.StartStill(t, mem.Now())
 	w := openWire(t, &redis.Options{Addr: s.Addr})
 	rollback := releaseOf("x")
-	rollback.Withdraw = true
+	rollback.Rollback = true
 	sendAll(w, releaseOf("x"), rollback) // loads the scripts, as a replay would run operations twice
 	nodetest.Batches(t, nodetest.Pair{
 		A: openLane(t, s), B: mem, Now: mem.Now,
@@ -114,7 +114,7 @@ func TestWireBatch_WrongTypeFailsOneOperation(t *testing.T) {
 	w := batchingWire(t, &redis.Options{Addr: s.Addr})
 	s.DB.LPush(t.Context(), "lock:b", "x")
 	s.DB.LPush(t.Context(), acquireOf("c").Keys[0].Copies, "x")
-	s.DB.LPush(t.Context(), acquireOf("d").Keys[0].Line, "x")
+	s.DB.LPush(t.Context(), acquireOf("d").Keys[0].Queue, "x")
 	votes := sendAll(w, acquireOf("a"), acquireOf("b"), acquireOf("c"), acquireOf("d"))
 	wantVotes(t, votes, "granted", "WRONGTYPE", "WRONGTYPE", "granted")
 	if !votes[1].Permanent || !votes[2].Permanent {
@@ -153,7 +153,7 @@ func TestWire_ResentAcquireRemovesItsTicket(t *testing.T) {
 	w := batchingWire(t, &redis.Options{Addr: s.Addr})
 	sendAll(w, acquireOf("a"))
 	rollback, next := releaseOf("a"), op(node.Acquire, "a", "next")
-	rollback.Withdraw, next.Ticket = true, &node.Ticket{Waiter: "next", Channel: "c", New: true}
+	rollback.Rollback, next.Ticket = true, &node.Ticket{Waiter: "next", Channel: "c", New: true}
 	wantVotes(t, sendAll(w, rollback, next), "granted", "granted")
 	if queues := s.Keys("*:line"); len(queues) > 0 {
 		t.Errorf("a ticket is left in %q", queues)

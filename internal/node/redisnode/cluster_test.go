@@ -33,7 +33,7 @@ func nameOn(t *testing.T, cluster *redis.ClusterClient, s *redistest.Server) str
 func TestAFrozenMasterOfAClusterKeepsOnlyItsOwnCallsWaiting(t *testing.T) {
 	servers, cluster := redistest.StartCluster(t, 2)
 	well, ill := nameOn(t, cluster, servers[0]), nameOn(t, cluster, servers[1])
-	n := serve(t, Over("cluster", cluster, limit))
+	n := serve(t, Wrap("cluster", cluster, limit))
 	late, a := newAnswers(), newAnswers()
 	servers[1].Freeze()
 	defer servers[1].Thaw()
@@ -62,12 +62,12 @@ func TestACallOverAUsersClientIsGivenUpAfterTheLimit(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // it would wait for ever
 	t.Cleanup(func() { _ = user.Close() })
-	n := serve(t, Over("user", user, short))
+	n := serve(t, Wrap("user", user, short))
 	s.Freeze()
 	defer s.Thaw()
 	a := newAnswers()
 	n.Put(call(a, node.Acquire, "x", "a"))
-	if v := a.next(t); v.Fate != node.InDoubt || !errors.Is(v.Err, errNoAnswer) {
+	if v := a.next(t); v.Delivery != node.InDoubt || !errors.Is(v.Err, errNoAnswer) {
 		t.Errorf("%+v", v)
 	}
 }
@@ -81,7 +81,7 @@ func TestOnlyOneWaiterIsCalledInACluster(t *testing.T) {
 		n.Put(call(a, node.Acquire, "x", "a"))
 		a.next(t)
 		for _, waiter := range []string{"b", "c", "d"} {
-			join := call(a, node.Join, "x", waiter)
+			join := call(a, node.Enqueue, "x", waiter)
 			join.Op.Ticket = &node.Ticket{Waiter: waiter, Channel: "lock:redlock:calls:" + waiter}
 			n.Put(join)
 			a.next(t)
@@ -126,7 +126,7 @@ func TestPipeline_ClusterClientDoesNotRetry(t *testing.T) {
 		},
 	})
 	defer client.Close()
-	p, err := serve(t, Over("cluster", client, limit)).pipeline(t.Context())
+	p, err := serve(t, Wrap("cluster", client, limit)).pipeline(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

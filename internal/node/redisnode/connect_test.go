@@ -59,7 +59,7 @@ func TestATokenIsUsedByNewConnectionsOnly(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >one ~* &* +@all")
 	p := &tokens{password: "one"}
-	n := serve(t, new(Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr, StreamingCredentialsProvider: p}, limit))
+	n := serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr, StreamingCredentialsProvider: p}, limit))
 	e, _ := listen(t, n, nil)
 	e.wantUp(t)
 	a := newAnswers()
@@ -122,7 +122,7 @@ func TestTheUsersOnConnectLogsIn(t *testing.T) {
 		login := func(ctx context.Context, conn *redis.Conn) error {
 			return errors.Join(want, conn.Auth(ctx, "secret").Err())
 		}
-		n := serve(t, new(Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr, OnConnect: login}, limit))
+		n := serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr, OnConnect: login}, limit))
 		a := newAnswers()
 		n.Put(call(a, node.Verify, "x", "a"))
 		if v := a.next(t); !errors.Is(v.Err, want) {
@@ -185,7 +185,7 @@ func TestADistantServerIsReached(t *testing.T) {
 						return secured, err
 					}
 				}
-				n := new(Fleet).Open("far", opt, limit)
+				n := new(ServerRegistry).Open("far", opt, limit)
 				e := &ear{events: make(chan event, 1)}
 				l := n.newListener(channel, e.heard, e.state)
 				if !byUser {

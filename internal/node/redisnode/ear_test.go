@@ -119,7 +119,7 @@ func subscribers(t *testing.T, s *redistest.Server) int64 {
 // openAs returns a node that logs in as this user.
 func openAs(t *testing.T, s *redistest.Server, user, password string) served {
 	t.Helper()
-	return serve(t, new(Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr, Username: user, Password: password}, limit))
+	return serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr, Username: user, Password: password}, limit))
 }
 
 // logger counts what go-redis logs.

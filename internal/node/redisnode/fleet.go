@@ -23,16 +23,16 @@ var (
 	errNoRunID    = errors.New("the server does not report a run_id in INFO, so its restarts cannot be detected")
 )
 
-// Fleet knows which server is behind each node of a client. So it notices if two nodes are the same server, whose vote
+// ServerRegistry knows which server is behind each node of a client. So it notices if two nodes are the same server, whose vote
 // would count twice. The zero value is ready to use.
-type Fleet struct {
-	Guard  *node.Guard // of the client; may be nil
-	Prefix string      // of the client's keys
+type ServerRegistry struct {
+	Guard  *node.RestartGuard // of the client; may be nil
+	Prefix string             // of the client's keys
 
 	// OnUnguarded, if set, is called when a login finds that Guard is on but cannot work. It must not block.
 	OnUnguarded func(n *Node, reason error)
 
-	unguarded atomic.Pointer[node.Guard] // replaces the guard of every operation; see FoundSlots
+	unguarded atomic.Pointer[node.RestartGuard] // replaces the guard of every operation; see FoundSlots
 
 	mu      sync.Mutex
 	servers map[*Node]string // their run_ids, the ids of the servers' processes
@@ -40,8 +40,8 @@ type Fleet struct {
 
 // greet ends the handshake of each connection for operations. The server says who it is, and checks whether it
 // remembers all its locks. If the client has no right to ask, nobody checks whether two nodes are this server.
-func (f *Fleet) greet(ctx context.Context, conn *redis.Conn, n *Node) error {
-	guard := cmp.Or(f.unguarded.Load(), f.Guard, &node.Guard{})
+func (f *ServerRegistry) greet(ctx context.Context, conn *redis.Conn, n *Node) error {
+	guard := cmp.Or(f.unguarded.Load(), f.Guard, &node.RestartGuard{})
 	check := &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}
 	p := conn.Pipeline()
 	checked := p.Do(ctx, new(script.Writer).Command(check, true)...)
@@ -54,20 +54,20 @@ func (f *Fleet) greet(ctx context.Context, conn *redis.Conn, n *Node) error {
 	if err := f.detectSlots(ctx, conn, n, crossed.Err()); err != nil {
 		return err
 	}
-	if m := script.Decode(check, reply).Memory; m != nil && m.Record != "" {
+	if m := script.Decode(check, reply).Restart; m != nil && m.Record != "" {
 		id, _, _ := strings.Cut(string(m.Record), " ")
 		if err := f.enter(id, n); err != nil {
 			return err
 		}
 		check.Guard.Connected(m)
-	} else if err == nil && guard.IsOn() { // an error would recur in every acquire, which reports it
+	} else if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
 		return f.reportMissingID(ctx, conn, n)
 	}
 	return nil
 }
 
 // reportMissingID finds out why a script could not identify the server. It fails only if the connection does.
-func (f *Fleet) reportMissingID(ctx context.Context, conn *redis.Conn, n *Node) error {
+func (f *ServerRegistry) reportMissingID(ctx context.Context, conn *redis.Conn, n *Node) error {
 	switch err := conn.Info(ctx, "server").Err(); {
 	case redis.HasErrorPrefix(err, "NOPERM"):
 		f.reportUnguarded(n, errInfoDenied)
@@ -79,14 +79,14 @@ func (f *Fleet) reportMissingID(ctx context.Context, conn *redis.Conn, n *Node) 
 	return nil
 }
 
-func (f *Fleet) reportUnguarded(n *Node, reason error) {
-	if f.OnUnguarded != nil && f.Guard.IsOn() {
+func (f *ServerRegistry) reportUnguarded(n *Node, reason error) {
+	if f.OnUnguarded != nil && f.Guard.Enabled() {
 		f.OnUnguarded(n, reason)
 	}
 }
 
 // enter notes that node n is the server with this id. It fails if another node is the same server.
-func (f *Fleet) enter(id string, n *Node) error {
+func (f *ServerRegistry) enter(id string, n *Node) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for other, its := range f.servers {

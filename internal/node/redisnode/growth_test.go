@@ -39,7 +39,7 @@ func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
 		before := commands()
 		for _, ticket := range slices.Backward(op.Tickets) {
 			op.Holder, op.Ticket = ticket.Waiter, ticket
-			step(node.Join)
+			step(node.Enqueue)
 			step(node.Acquire)
 			op.Ticket = nil
 			step(node.Release)

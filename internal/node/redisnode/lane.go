@@ -86,8 +86,8 @@ func (l *lane) enqueue(c *node.Call) *node.Vote {
 		}
 		return l.down
 	}
-	if len(l.queue) >= maxQueue && c.Op.Kind != node.Release && c.Op.Kind != node.Leave {
-		return unsent(node.ErrFull)
+	if len(l.queue) >= maxQueue && c.Op.Kind != node.Release && c.Op.Kind != node.Dequeue {
+		return unsent(node.ErrQueueFull)
 	}
 	l.queue = append(l.queue, c)
 	return nil

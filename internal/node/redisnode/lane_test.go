@@ -41,7 +41,7 @@ func openLane(t *testing.T, s *redistest.Server) served {
 
 func openLimited(t *testing.T, s *redistest.Server, limit time.Duration) served {
 	t.Helper()
-	return serve(t, new(Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit))
+	return serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit))
 }
 
 // answers collects votes in the order in which they come.
@@ -77,7 +77,7 @@ func op(kind node.Kind, name, holder string) *node.Op {
 	if err != nil {
 		panic(err)
 	}
-	return &node.Op{Kind: kind, Keys: []node.Keys{keys}, Holder: holder, TTL: time.Minute, Floor: time.Now().UnixMicro(), Retain: time.Hour}
+	return &node.Op{Kind: kind, Keys: []node.Keys{keys}, Holder: holder, TTL: time.Minute, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
 }
 
 func call(to node.Receiver, kind node.Kind, name, holder string) *node.Call {
@@ -87,7 +87,7 @@ func call(to node.Receiver, kind node.Kind, name, holder string) *node.Call {
 // If only the acquire were sent again, it would come after its release, and the lock would stay for its whole TTL.
 func TestALostScriptInTheMiddleOfABatchLeavesNoOrphan(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	n := new(Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit)
+	n := new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit)
 	c, err := n.login(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestALostScriptInTheMiddleOfABatchLeavesNoOrphan(t *testing.T) {
 		call(a, node.Acquire, "x", "a"), call(a, node.Release, "x", "a"),
 		call(a, node.Acquire, "y", "b"), call(a, node.Release, "y", "b"),
 	}
-	batch[1].Op.Withdraw, batch[3].Op.Withdraw = true, true
+	batch[1].Op.Rollback, batch[3].Op.Rollback = true, true
 	s.DB.ScriptLoad(t.Context(), script.Of(batch[1].Op).Text) // the server knows the rollback, but not the acquire
 	w.send(batch, false)
 	w.sendAgain()
@@ -173,7 +173,7 @@ func TestADeadNodeLeavesNothingInDoubt(t *testing.T) {
 	redistest.Eventually(t, "the error says that nobody listens", func() bool {
 		n.Put(call(a, node.Acquire, "x", "a"))
 		v := a.next(t)
-		if v.Fate != node.Unsent {
+		if v.Delivery != node.Unsent {
 			t.Fatalf("%+v", v)
 		}
 		return errors.Is(v.Err, syscall.ECONNREFUSED)
@@ -196,7 +196,7 @@ func TestAFrozenNodeFailsAfterTheLimitAndComesBack(t *testing.T) {
 	defer s.Thaw()
 	n.Put(call(a, node.Acquire, "x", "a"))
 	v := a.next(t)
-	if v.Fate != node.InDoubt {
+	if v.Delivery != node.InDoubt {
 		t.Fatalf("%+v", v)
 	}
 	if errors.Is(v.Err, context.DeadlineExceeded) {
@@ -204,7 +204,7 @@ func TestAFrozenNodeFailsAfterTheLimitAndComesBack(t *testing.T) {
 	}
 	// From now on, the lane asks whether the node is there before it sends anything.
 	n.Put(call(a, node.Acquire, "x", "b"))
-	if v := a.next(t); v.Fate != node.Unsent {
+	if v := a.next(t); v.Delivery != node.Unsent {
 		t.Errorf("while frozen: %+v", v)
 	}
 	s.Thaw()
@@ -231,11 +231,11 @@ func TestTheQueueOfAFrozenNodeIsBounded(t *testing.T) {
 	n.Put(call(given, node.Release, "x", "a"))
 	_ = n.Close() // answers the other calls
 	for range calls {
-		if v := a.next(t); errors.Is(v.Err, node.ErrFull) {
+		if v := a.next(t); errors.Is(v.Err, node.ErrQueueFull) {
 			full++
 		}
 	}
-	if v := given.next(t); errors.Is(v.Err, node.ErrFull) {
+	if v := given.next(t); errors.Is(v.Err, node.ErrQueueFull) {
 		t.Error("a release found no room")
 	}
 	if full < 1000 || full > 1000+maxFlight {
@@ -293,7 +293,7 @@ func TestCloseAnswersWhatIsQueued(t *testing.T) {
 		}
 	}
 	n.Put(call(a, node.Acquire, "x", "a"))
-	if v := a.next(t); v.Fate != node.Unsent {
+	if v := a.next(t); v.Delivery != node.Unsent {
 		t.Errorf("after Close: %+v", v)
 	}
 }
@@ -302,7 +302,7 @@ func TestAConnectionIsReplacedWhenTheUserWantsIt(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	for _, opt := range []*redis.Options{{ConnMaxLifetime: time.Millisecond}, {ConnMaxIdleTime: time.Nanosecond}} {
 		opt.Addr = s.Addr
-		n := serve(t, new(Fleet).Open(s.Addr, opt, limit))
+		n := serve(t, new(ServerRegistry).Open(s.Addr, opt, limit))
 		a := newAnswers()
 		logins := s.Calls("hello")
 		redistest.Eventually(t, "there were three connections", func() bool {
@@ -321,7 +321,7 @@ func TestALostAnswerIsNotRepeatedByTheClient(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: short}) // three retries by default
 	t.Cleanup(func() { _ = user.Close() })
-	n := serve(t, Over("user", user, limit))
+	n := serve(t, Wrap("user", user, limit))
 	a := newAnswers()
 	n.Put(call(a, node.Acquire, "x", "a"))
 	a.next(t)
@@ -330,7 +330,7 @@ func TestALostAnswerIsNotRepeatedByTheClient(t *testing.T) {
 	n.Put(call(a, node.Acquire, "x", "a"))
 	v := a.next(t)
 	s.Thaw()
-	if v.Fate != node.InDoubt {
+	if v.Delivery != node.InDoubt {
 		t.Fatalf("%+v", v)
 	}
 	redistest.Eventually(t, "the late command ran", func() bool { return s.Calls("evalsha") > before })

@@ -148,7 +148,7 @@ func TestSilenceIsNoFailure(t *testing.T) {
 func TestAMessageInPiecesIsHeard(t *testing.T) {
 	confirmed := "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n"
 	addr := fake(t, confirmed, "*3\r\n$7\r\nmessage\r\n$9\r\nlock", ":wake\r\n$1\r\na\r\n")
-	n := serve(t, new(Fleet).Open("fake", &redis.Options{Addr: addr}, time.Minute))
+	n := serve(t, new(ServerRegistry).Open("fake", &redis.Options{Addr: addr}, time.Minute))
 	e, _ := listen(t, n, func(l *listener) { l.quiet = short / 4 })
 	e.wantUp(t)
 	if ev := e.next(t); ev.message != "a" {
@@ -214,7 +214,7 @@ func TestStopInterrupts(t *testing.T) {
 	}
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: time.Second})
 	t.Cleanup(func() { _ = user.Close() })
-	open := func(opt redis.Options) served { return serve(t, new(Fleet).Open("", &opt, time.Minute)) }
+	open := func(opt redis.Options) served { return serve(t, new(ServerRegistry).Open("", &opt, time.Minute)) }
 	for name, tt := range map[string]struct {
 		node   served
 		frozen bool
@@ -223,10 +223,10 @@ func TestStopInterrupts(t *testing.T) {
 		"a dial that heeds nothing": {open(redis.Options{Dialer: hang}), false, func(*ear) { <-dialling }},
 		"a handshake":               {open(redis.Options{Addr: s.Addr}), true, func(e *ear) { e.wantQuiet(t, short/2) }},
 		"a confirmation":            {open(redis.Options{Addr: fake(t)}), false, func(e *ear) { e.wantQuiet(t, short/2) }},
-		"a user's silence":          {serve(t, Over("", user, limit)), false, func(e *ear) { e.wantUp(t) }},
+		"a user's silence":          {serve(t, Wrap("", user, limit)), false, func(e *ear) { e.wantUp(t) }},
 		"silence":                   {open(redis.Options{Addr: s.Addr}), false, func(e *ear) { e.wantUp(t) }},
 		"a wait":                    {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *ear) { _ = e.wantDown(t) }},
-		"a user's handshake":        {serve(t, Over("", user, limit)), true, func(e *ear) { e.wantQuiet(t, short/2) }},
+		"a user's handshake":        {serve(t, Wrap("", user, limit)), true, func(e *ear) { e.wantQuiet(t, short/2) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.frozen {
@@ -309,7 +309,7 @@ func TestTheUsersClientStaysOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		s := redistest.Start(t, 1)[0]
 		user := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol})
-		n := serve(t, Over("user", user, limit))
+		n := serve(t, Wrap("user", user, limit))
 		e, stop := listen(t, n, func(l *listener) { l.quiet = short / 10 })
 		e.wantUp(t)
 		e.wantMessage(t, user, "a")

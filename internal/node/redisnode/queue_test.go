@@ -35,17 +35,17 @@ func TestQueue_RenewsTicketsWhenOutOfMemory(t *testing.T) {
 // Earlier releases do not reset the mark up to which the queue has only readers.
 func TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease(t *testing.T) {
 	s, _ := redistest.StartStill(t, time.Now())
-	n, ctx, keys := open(t, s), t.Context(), readerOp(node.Join).Keys[0]
-	nodetest.Ask(n, readerOp(node.Join))
+	n, ctx, keys := open(t, s), t.Context(), readerOp(node.Enqueue).Keys[0]
+	nodetest.Ask(n, readerOp(node.Enqueue))
 	passing := readerOp(node.Acquire)
 	passing.Holder, passing.Ticket = "other", nil
 	nodetest.Ask(n, passing)
-	metadata := s.DB.HGetAll(ctx, keys.Seats).Val()
+	metadata := s.DB.HGetAll(ctx, keys.Waiters).Val()
 	if metadata["readers"] == "" {
 		t.Fatalf("no mark in %q", metadata)
 	}
-	s.DB.ZAdd(ctx, keys.Line, redis.Z{Score: 1, Member: "writer"})
-	s.DB.HSet(ctx, keys.Seats, "writer", strings.Replace(metadata["reader"], "R", "W", 1))
+	s.DB.ZAdd(ctx, keys.Queue, redis.Z{Score: 1, Member: "writer"})
+	s.DB.HSet(ctx, keys.Waiters, "writer", strings.Replace(metadata["reader"], "R", "W", 1))
 	if v := nodetest.Ask(n, readerOp(node.Acquire)); v.Reason != node.Ahead {
 		t.Errorf("%+v", v)
 	}

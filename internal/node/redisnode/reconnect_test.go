@@ -79,7 +79,7 @@ func (s *pipeServer) open(t *testing.T, opt redis.Options) served {
 	if opt.Dialer == nil {
 		opt.Dialer = s.dial
 	}
-	return serve(t, new(Fleet).Open("master", &opt, nodeTimeout))
+	return serve(t, new(ServerRegistry).Open("master", &opt, nodeTimeout))
 }
 
 func verify(n node.Node) error { return nodetest.Ask(n, op(node.Verify, "x", "a")).Err }

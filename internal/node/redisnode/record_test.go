@@ -59,9 +59,9 @@ func TestTheSilenceAfterARestartCountsFromTheStartOfTheProcess(t *testing.T) {
 				return strings.Contains(s.DB.Info(t.Context(), "server").Val(), "uptime_in_seconds:3601")
 			})
 			tt.happened(s.DB)
-			guard := node.NewGuard("x", time.Minute)
+			guard := node.NewRestartGuard("x", time.Minute)
 			op := &node.Op{Kind: node.Check, Guard: guard, Floor: now.UnixMicro()}
-			since, _ := nodetest.Ask(open(t, s), op).Memory.Record.Silence()
+			since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine()
 			if restart := since.Before(start.Add(2 * time.Second)); restart != tt.restart || since.Before(start) || since.After(now) {
 				t.Errorf("the silence counts from %v after the start of the process", since.Sub(start))
 			}

@@ -22,7 +22,7 @@ const FailoverAddr = "FailoverClient"
 // Node is one Redis master.
 type Node struct {
 	name     string
-	fleet    *Fleet
+	fleet    *ServerRegistry
 	lane     *lane
 	run      func()        // serves the lane
 	patience time.Duration // how long Serve waits when ctx has ended
@@ -45,7 +45,7 @@ type Node struct {
 
 // Open returns a node with its own connection. It is made from opt, which Open does not change. limit is the longest
 // that each step on the network may take: connecting, a handshake, an answer. Open does no I/O.
-func (f *Fleet) Open(name string, opt *redis.Options, limit time.Duration) *Node {
+func (f *ServerRegistry) Open(name string, opt *redis.Options, limit time.Duration) *Node {
 	mine := *opt
 	n := &Node{name: name, opt: &mine, dialer: newDialer(&mine, limit), fleet: f, patience: limit}
 	n.credentials.provider = opt.StreamingCredentialsProvider
@@ -59,18 +59,18 @@ func (f *Fleet) Open(name string, opt *redis.Options, limit time.Duration) *Node
 	return n
 }
 
-// Over returns a node that uses a user's client, such as a cluster client, because its options are not enough to make
+// Wrap returns a node that uses a user's client, such as a cluster client, because its options are not enough to make
 // such connections. Calls are given up after limit, if the client respects that: a read that has begun has the
-// client's own time limit. The node never closes the client. Over does no I/O.
-func Over(name string, client redis.UniversalClient, limit time.Duration) *Node {
-	n := &Node{name: name, fleet: new(Fleet), client: client, lane: newLane(context.Background(), limit, nil), patience: userPatience}
+// client's own time limit. The node never closes the client. Wrap does no I/O.
+func Wrap(name string, client redis.UniversalClient, limit time.Duration) *Node {
+	n := &Node{name: name, fleet: new(ServerRegistry), client: client, lane: newLane(context.Background(), limit, nil), patience: userPatience}
 	n.run = n.spread
 	return n
 }
 
-// Over is [Over] for a node whose errors name the fleet's key prefix.
-func (f *Fleet) Over(name string, client redis.UniversalClient, limit time.Duration) *Node {
-	n := Over(name, client, limit)
+// Wrap is [Wrap] for a node whose errors name the fleet's key prefix.
+func (f *ServerRegistry) Wrap(name string, client redis.UniversalClient, limit time.Duration) *Node {
+	n := Wrap(name, client, limit)
 	n.fleet = f
 	return n
 }

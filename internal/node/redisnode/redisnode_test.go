@@ -22,7 +22,7 @@ const limit = 10 * time.Second
 
 func open(t *testing.T, s *redistest.Server) *redisnode.Node {
 	t.Helper()
-	n := new(redisnode.Fleet).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit)
+	n := new(redisnode.ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit)
 	nodetest.Serve(t, n)
 	return n
 }

@@ -31,7 +31,7 @@ type shardIterator interface {
 }
 
 // Scan implements node.Scanner. It uses a connection of its own, on which the node timeout applies to each page. A node
-// made by [Over] uses the user's client, with that client's timeouts.
+// made by [Wrap] uses the user's client, with that client's timeouts.
 func (n *Node) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
 	s := &keyScan{match: "*" + globEscaper.Replace(substring) + "*", keep: keep}
 	var err error

@@ -37,11 +37,11 @@ func (n *Node) SlotMode() SlotMode {
 
 // FoundSlots reports whether a login has found a master in mode AllSlots. From then on the restart guard is off on all
 // masters, because its keys are not in the slots of the locks.
-func (f *Fleet) FoundSlots() bool { return f.unguarded.Load() != nil }
+func (f *ServerRegistry) FoundSlots() bool { return f.unguarded.Load() != nil }
 
 // sampleKey returns a key of an arbitrary lock. If the prefix has a hash tag, all such keys share a slot with those of
 // the restart guard, which then works on any master.
-func (f *Fleet) sampleKey(i int) string {
+func (f *ServerRegistry) sampleKey(i int) string {
 	keys, _ := node.NewKeys(f.Prefix, strconv.Itoa(i)) // fails only for a prefix that allows no name
 	return keys.Fence
 }
@@ -53,7 +53,7 @@ func probeKeys(ctx context.Context, p redis.Pipeliner, keys ...string) *redis.Cm
 }
 
 // detectSlots sets the slot mode of n. crossErr is the result of probeKeys for keys of several locks.
-func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
+func (f *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
 	if crossErr != nil && !isAnswer(crossErr) {
 		return crossErr
 	}
@@ -78,17 +78,17 @@ func (f *Fleet) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, cros
 		return err
 	}
 	n.slotMode.Store(int32(AllSlots))
-	if f.unguarded.CompareAndSwap(nil, node.NewGuard(f.Prefix, 0)) {
+	if f.unguarded.CompareAndSwap(nil, node.NewRestartGuard(f.Prefix, 0)) {
 		f.reportUnguarded(n, ErrSlots)
 	}
 	return nil
 }
 
-// adapt returns op as it must be sent over c: without the restart guard once [Fleet.FoundSlots] holds. This cannot be
+// adapt returns op as it must be sent over c: without the restart guard once [ServerRegistry.FoundSlots] holds. This cannot be
 // decided earlier, as the first operations are queued before the first login.
 func adapt(c conn, op *node.Op) *node.Op {
 	own, ok := c.(*nodeConn)
-	if !ok || !own.node.fleet.FoundSlots() || !op.Guard.IsOn() && !op.Long {
+	if !ok || !own.node.fleet.FoundSlots() || !op.Guard.Enabled() && !op.Long {
 		return op
 	}
 	plain := *op

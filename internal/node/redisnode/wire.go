@@ -193,7 +193,7 @@ func (b *replyBatch) take(flight <-chan sentCall) {
 func (w *wire) deliver(b *replyBatch, reply any) (err error) {
 	b.votes = script.DecodeBatch(b.votes[:0], b.ops, reply, w.failed)
 	for i := range b.votes {
-		if b.votes[i].Fate != node.Done {
+		if b.votes[i].Delivery != node.Replied {
 			err = b.votes[i].Err
 		}
 	}
@@ -274,7 +274,7 @@ func (w *wire) cancelResends(holder string) {
 		if c.Op.Kind != node.Acquire || c.Op.Holder != holder {
 			return false
 		}
-		c.Answer(node.Vote{Verdict: node.Refused, Reason: node.Gone})
+		c.Answer(node.Vote{Verdict: node.Refused, Reason: node.Tombstoned})
 		return true
 	})
 }

@@ -15,7 +15,7 @@ import (
 // pipe returns a wire with a limit of a second, and the server's end of it.
 func pipe(t *testing.T) (*wire, net.Conn) {
 	t.Helper()
-	n := new(Fleet).Open("x", &redis.Options{}, time.Second)
+	n := new(ServerRegistry).Open("x", &redis.Options{}, time.Second)
 	client, server := net.Pipe() // without a buffer, so whoever writes waits until somebody reads
 	s := &session{client, n.private(n.opt, client), func() bool { return true }}
 	return newWire(n.lane, newLine(s)), server
@@ -50,7 +50,7 @@ func TestACallToAServerThatReadsNothingIsGivenUp(t *testing.T) {
 		a, began := newAnswers(), time.Now()
 		w.send([]*node.Call{call(a, node.Acquire, "x", "a"), call(a, node.Acquire, "y", "a")}, false)
 		for range 2 {
-			if v := a.next(t); v.Fate != node.InDoubt || time.Since(began) != time.Second {
+			if v := a.next(t); v.Delivery != node.InDoubt || time.Since(began) != time.Second {
 				t.Errorf("after %v: %+v", time.Since(began), v)
 			}
 		}

@@ -26,15 +26,15 @@ func asFunction(name string, s *Script) string {
 
 // isBatchable reports whether mutex/batch.lua can express op: the first attempt at a plain mutex, or its release.
 func isBatchable(op *node.Op) bool {
-	if op.Primitive != node.Mutex || len(op.Keys) != 1 || op.Long || op.Mark > 0 || op.MarkAlways {
+	if op.Primitive != node.Mutex || len(op.Keys) != 1 || op.Long || op.TombstoneTTL > 0 || op.ForceTombstone {
 		return false
 	}
 	switch t := op.Ticket; op.Kind {
 	case node.Acquire:
 		return op.Replaces == "" && !op.Fair && (t == nil || t.New && !t.Fair && t.Number == 0 && t.Waiter == op.Holder) &&
-			(op.Stays == op.TTL || !op.Guard.IsOn())
+			(op.Lifetime == op.TTL || !op.Guard.Enabled())
 	case node.Release:
-		return t == nil && op.Rest == 0 && !op.Withdraw
+		return t == nil && op.MinHold == 0 && !op.Rollback
 	default:
 		return false
 	}
@@ -48,7 +48,7 @@ func isBatchable(op *node.Op) bool {
 func NextBatch(ops []*node.Op) []*node.Op {
 	ops = ops[:min(len(ops), maxBatch)]
 	for i, op := range ops {
-		if !op.Guard.IsOn() || !isBatchable(op) || !fits(op, ops[:i]) {
+		if !op.Guard.Enabled() || !isBatchable(op) || !fits(op, ops[:i]) {
 			return ops[:max(i, 1)]
 		}
 	}
@@ -70,14 +70,14 @@ func fits(op *node.Op, others []*node.Op) bool {
 func rowOf(op *node.Op) []any {
 	k := &op.Keys[0]
 	if op.Kind == node.Release {
-		return []any{k.Lock, k.Next, k.Line, k.Seats, op.Holder}
+		return []any{k.Lock, k.Reservation, k.Queue, k.Waiters, op.Holder}
 	}
 	options := strconv.AppendInt(make([]byte, 0, 64), op.TTL.Milliseconds(), 10)
-	options = strconv.AppendInt(append(options, ' '), op.Retain.Milliseconds(), 10)
+	options = strconv.AppendInt(append(options, ' '), op.CounterTTL.Milliseconds(), 10)
 	if op.Ticket != nil {
 		options = append(options, " W"...)
 	}
-	return []any{k.Fence, k.Gone(op.Holder), k.Next, k.Copies, k.Lock, k.Line, k.Seats, op.Holder, op.Floor, string(options)}
+	return []any{k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters, op.Holder, op.Floor, string(options)}
 }
 
 // addBatch appends the keys and arguments of mutex/batch.lua.

@@ -18,9 +18,9 @@ var copyLong = newScript("clock long/index long/copy", func(op *node.Op, w *Writ
 		w.add(e.Key)
 	}
 }, func(op *node.Op, w *Writer) {
-	w.add(string(op.Seen))
+	w.add(string(op.Expected))
 	for _, e := range op.Page.Entries {
-		w.add(e.Hold, e.Left.Milliseconds())
+		w.add(e.Hold, e.Remaining.Milliseconds())
 	}
 })
 
@@ -44,7 +44,7 @@ func indexed(step *Script, name string) *Script {
 	return fromText(text, all(step.keys, copies, func(op *node.Op, w *Writer) {
 		w.add(op.Guard.Record, op.Guard.Index, op.Guard.Released)
 	}), all(step.args, func(op *node.Op, w *Writer) {
-		w.add(len(op.Keys), holdMode(op), max(op.TTL, op.Rest).Milliseconds())
+		w.add(len(op.Keys), holdMode(op), max(op.TTL, op.MinHold).Milliseconds())
 	}))
 }
 

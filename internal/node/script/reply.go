@@ -36,7 +36,7 @@ func Decode(op *node.Op, reply any) node.Vote {
 			v, ok = decodeServer(r)
 		case op.Kind == node.Check:
 			v, ok = decodeMemory(r)
-		case op.Kind == node.List:
+		case op.Kind == node.ListLong:
 			v, ok = decodePage(r)
 		case len(r) > 0:
 			v, ok = decodeList(op, r)
@@ -57,9 +57,9 @@ func decodeGrant(op *node.Op, n int64) (node.Vote, bool) {
 	switch op.Kind {
 	case node.Acquire:
 		return node.Vote{Verdict: node.Granted, Number: n}, op.Primitive == node.Mutex && n > 0
-	case node.Join, node.List:
+	case node.Enqueue, node.ListLong:
 		return node.Vote{}, false
-	case node.Copy:
+	case node.CopyLong:
 		if n == 0 {
 			return node.Vote{Verdict: node.Refused, Reason: node.Ahead}, true
 		}
@@ -88,20 +88,20 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeSilent && len(n) == 4:
 		return node.Abstention(millis(n[2]), millis(n[1]), n[3] != 2, n[3] == 1), op.Kind == node.Acquire && n[1] >= 0
 	case code == codeGone && len(n) == 1:
-		v.Reason = node.Gone
+		v.Reason = node.Tombstoned
 		return v, op.Kind == node.Acquire || op.Kind == node.Repair
 	case code == codeOutbid && len(n) == 3:
 		v.Reason, v.Number, v.Holders = node.Outbid, n[1], int32(min(max(n[2], 0), math.MaxInt32))
 		return v, op.Kind == node.Raise
 	case code == codeAhead && len(n) == 5:
-		v.Reason, v.TTL, v.Which, v.Ticket, v.Position = node.Ahead, millis(n[1]), int(n[2]), n[3], int(n[4])
+		v.Reason, v.TTL, v.NameIndex, v.Ticket, v.Position = node.Ahead, millis(n[1]), int(n[2]), n[3], int(n[4])
 		return v, op.Kind == node.Acquire && isIndex(n[2]) && isIndex(n[4])
 	case code == codeGranted && len(n) == 3:
 		v.Verdict, v.Number, v.Slot = node.Granted, n[1], int(n[2])
 		return v, op.Kind == node.Acquire && op.Primitive != node.Mutex && n[1] > 0 && isIndex(n[2])
 	case code == codeGranted && len(n) == 4:
 		v.Verdict, v.Ticket, v.Position, v.Free = node.Granted, n[1], int(n[2]), n[3] == 1
-		return v, op.Kind == node.Join && n[1] > 0 && isIndex(n[2])
+		return v, op.Kind == node.Enqueue && n[1] > 0 && isIndex(n[2])
 	default:
 		return node.Vote{}, false
 	}
@@ -114,12 +114,12 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	if op.Kind == node.Acquire {
 		want = 4
 	}
-	if len(n) != want || !isIndex(n[1]) || op.Kind == node.Join || op.Kind == node.Leave {
+	if len(n) != want || !isIndex(n[1]) || op.Kind == node.Enqueue || op.Kind == node.Dequeue {
 		return node.Vote{}, false
 	}
-	v := node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: holder, Which: int(n[1])}
+	v := node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: holder, NameIndex: int(n[1])}
 	if op.Primitive != node.Mutex {
-		v.Which, v.More = 0, n[1] == 1
+		v.NameIndex, v.Shared = 0, n[1] == 1
 	}
 	if holder == "" && n[0] == -2 { // this is PTTL of a missing key
 		v.Reason = node.Missing
@@ -143,8 +143,8 @@ func decodeMemory(reply []any) (node.Vote, bool) {
 	if !isText || !areNumbers {
 		return node.Vote{}, false
 	}
-	m := node.Memory{Record: node.Record(record), Ago: millis(n[0]), Left: millis(n[1]), Longest: millis(n[2]), Behind: millis(n[3]), Indexed: n[4]}
-	return node.Vote{Verdict: node.Granted, Memory: &m}, true
+	m := node.RestartState{Record: node.Record(record), Age: millis(n[0]), Remaining: millis(n[1]), Longest: millis(n[2]), Behind: millis(n[3]), Indexed: n[4]}
+	return node.Vote{Verdict: node.Granted, Restart: &m}, true
 }
 
 // decodePage reads the reply to a List.
@@ -162,9 +162,9 @@ func decodePage(reply []any) (node.Vote, bool) {
 		if !isKey || !isHold || !isTime {
 			return node.Vote{}, false
 		}
-		page.Entries = append(page.Entries, node.Entry{Key: key, Hold: hold, Left: millis(left)})
+		page.Entries = append(page.Entries, node.Entry{Key: key, Hold: hold, Remaining: millis(left)})
 	}
-	return node.Vote{Verdict: node.Granted, Memory: &node.Memory{Record: node.Record(record), Page: page}}, isText && isNumber
+	return node.Vote{Verdict: node.Granted, Restart: &node.RestartState{Record: node.Record(record), Page: page}}, isText && isNumber
 }
 
 // decodeView reads the reply to an Inspect.
@@ -183,7 +183,7 @@ func decodeView(reply []any) (node.Vote, bool) {
 		if !isText || !areNumbers {
 			return node.Vote{}, false
 		}
-		view.Holds = append(view.Holds, node.Hold{Holder: holder, TTL: millis(n[0]), Which: int(n[1]), Writes: n[2] == 1})
+		view.Holds = append(view.Holds, node.Hold{Holder: holder, TTL: millis(n[0]), NameIndex: int(n[1]), Writer: n[2] == 1})
 	}
 	return node.Vote{Verdict: node.Granted, View: view}, true
 }

@@ -18,17 +18,17 @@ func TestDecode(t *testing.T) {
 	}{
 		{mutex(node.Acquire), int64(1796095723891270), node.Vote{Verdict: node.Granted, Number: 1796095723891270}},
 		{semaphore(node.Acquire), list(1, 77, 4), node.Vote{Verdict: node.Granted, Number: 77, Slot: 4}},
-		{mutex(node.Acquire), list(0, "b", 250, 2, 0, 0), node.Vote{Verdict: node.Refused, Reason: node.Held, Which: 2, Holder: "b", TTL: 250 * time.Millisecond}},
+		{mutex(node.Acquire), list(0, "b", 250, 2, 0, 0), node.Vote{Verdict: node.Refused, Reason: node.Held, NameIndex: 2, Holder: "b", TTL: 250 * time.Millisecond}},
 		{mutex(node.Acquire), list(0, "b", -1, 0, 88, 3), node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "b", TTL: -time.Millisecond, Ticket: 88, Position: 3}},
 		{semaphore(node.Acquire), list(3, 90, 0, 88, 2), node.Vote{Verdict: node.Refused, Reason: node.Ahead, TTL: 90 * time.Millisecond, Ticket: 88, Position: 2}},
-		{mutex(node.Acquire), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Gone}},
-		{mutex(node.Repair), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Gone}},
+		{mutex(node.Acquire), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Tombstoned}},
+		{mutex(node.Repair), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Tombstoned}},
 		{mutex(node.Raise), list(2, 77, 3), node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 77, Holders: 3}},
 		{mutex(node.Extend), int64(1), node.Vote{Verdict: node.Granted}},
 		{mutex(node.Release), list(0, "", -2, 0), node.Vote{Verdict: node.Refused, Reason: node.Missing}},
 		{mutex(node.Verify), list(0, "", -1, 0), node.Vote{Verdict: node.Refused, Reason: node.Held, TTL: -time.Millisecond}},
-		{mutex(node.Join), list(1, 88, 2, 1), node.Vote{Verdict: node.Granted, Ticket: 88, Position: 2, Free: true}},
-		{mutex(node.Leave), int64(1), node.Vote{Verdict: node.Granted}},
+		{mutex(node.Enqueue), list(1, 88, 2, 1), node.Vote{Verdict: node.Granted, Ticket: 88, Position: 2, Free: true}},
+		{mutex(node.Dequeue), int64(1), node.Vote{Verdict: node.Granted}},
 	} {
 		if got := Decode(tt.op, tt.reply); got != tt.want {
 			t.Errorf("%v %v: %+v, want %+v", tt.op.Kind, tt.reply, got, tt.want)
@@ -49,14 +49,14 @@ func list(of ...any) []any {
 // If replies are out of step, a reply may belong to another command. It must never be a vote.
 func TestAnUnknownReplyIsAnErrorAndNoVote(t *testing.T) {
 	for p := node.Mutex; p <= node.Writer; p++ {
-		for kind := node.Acquire; kind <= node.Leave; kind++ {
+		for kind := node.Acquire; kind <= node.Dequeue; kind++ {
 			for _, reply := range []any{
 				nil, "OK", "1", true, int64(-7), int64(0), list(), list("0"), list(0), list(0, "b"), list(0, 5, "b"), list(9, "b", 5),
 				list(2, "x", 1), list(0, "b", 5), list(0, "b", 5, "0"), list(0, "b", 5, -1), list(0, "b", 5, 0, "extra"), list(0, "b", 5, 0, 88),
 				list(0, "b", 5, 0, 88, -1), list(0, "b", 5, 0, 88, 1, 1), list(1), list(1, 0, 0), list(1, 5, -1), list(1, 0, 1, 1),
 				list(1, 5, -1, 1), list(3, 5, -1, 88, 1), list(3, 5, 0, 88), list(-1, 5), map[any]any{}, 1.0,
 			} {
-				if v := Decode(&node.Op{Kind: kind, Primitive: p}, reply); v.Verdict != node.Unknown || v.Err == nil || v.Fate != node.InDoubt {
+				if v := Decode(&node.Op{Kind: kind, Primitive: p}, reply); v.Verdict != node.Unknown || v.Err == nil || v.Delivery != node.InDoubt {
 					t.Errorf("%v of a %v: the reply %#v was taken for %+v", kind, p, reply, v)
 				}
 			}
@@ -71,14 +71,14 @@ func TestAReplyOfAnotherStepIsNoVote(t *testing.T) {
 		reply any
 	}{
 		{node.Op{Kind: node.Extend}, int64(2)},
-		{node.Op{Kind: node.Join}, int64(1)},
+		{node.Op{Kind: node.Enqueue}, int64(1)},
 		{node.Op{Kind: node.Acquire, Primitive: node.Reader}, int64(1)},
 		{node.Op{Kind: node.Acquire}, list(1, 77, 0)},
 		{node.Op{Kind: node.Raise}, list(-1)},
 		{node.Op{Kind: node.Extend}, list(2, 77, 3)},
 		{node.Op{Kind: node.Release}, list(3, 5, 0, 88, 1)},
 		{node.Op{Kind: node.Acquire}, list(1, 88, 2, 1)},
-		{node.Op{Kind: node.Leave}, list(0, "b", 5, 0)},
+		{node.Op{Kind: node.Dequeue}, list(0, "b", 5, 0)},
 		{node.Op{Kind: node.Acquire}, list(0, "b", 5, 0)},
 		{node.Op{Kind: node.Extend}, list(0, "b", 5, 0, 88, 1)},
 	} {
@@ -98,7 +98,7 @@ func FuzzDecode(f *testing.F) {
 		if json.Unmarshal([]byte(text), &raw) != nil {
 			return
 		}
-		op := &node.Op{Primitive: node.Primitive(p) % (node.Writer + 1), Kind: node.Kind(k)%node.Leave + 1}
+		op := &node.Op{Primitive: node.Primitive(p) % (node.Writer + 1), Kind: node.Kind(k)%node.Dequeue + 1}
 		reply := resp(raw)
 		switch v := Decode(op, reply); v.Verdict {
 		case node.Granted:

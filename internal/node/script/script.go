@@ -36,9 +36,9 @@ func Of(op *node.Op) *Script {
 		return probe
 	case node.Renew:
 		return renew
-	case node.List:
+	case node.ListLong:
 		return listLong
-	case node.Copy:
+	case node.CopyLong:
 		return copyLong
 	default:
 	}
@@ -61,18 +61,18 @@ func Of(op *node.Op) *Script {
 // A Check is the first command on a connection, and must then have at most ten words: if the password is missing, Redis
 // answers a longer command with a protocol error instead of NOAUTH.
 var check = newScript("clock record last long/index node/check", func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Record, op.Guard.Last, op.Guard.Asked, op.Guard.Index)
+	w.add(op.Guard.Record, op.Guard.Horizon, op.Guard.DetectedAt, op.Guard.Index)
 }, func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Terms(), op.Floor, flag(op.Again))
-	if op.Seen != "" {
-		w.add(string(op.Seen), op.TTL.Milliseconds())
+	w.add(op.Guard.QuarantinePolicy(), op.Floor, flag(op.RestartQuarantine))
+	if op.Expected != "" {
+		w.add(string(op.Expected), op.TTL.Milliseconds())
 	}
 })
 
 var probe = newScript("record node/probe", func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Record, op.Guard.Asked)
+	w.add(op.Guard.Record, op.Guard.DetectedAt)
 }, func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Terms(), op.Floor)
+	w.add(op.Guard.QuarantinePolicy(), op.Floor)
 })
 
 var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
@@ -84,10 +84,10 @@ var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
 })
 
 var resume = newScript("clock fence last copies record mutex/number mutex/grant mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
-	w.add(op.Keys[0].Gone(op.Replaces))
+	w.add(op.Keys[0].Tombstone(op.Replaces))
 }), func(op *node.Op, w *Writer) {
 	grant(op, w)
-	w.add(op.Replaces, op.Mark.Milliseconds())
+	w.add(op.Replaces, op.TombstoneTTL.Milliseconds())
 })
 
 var scripts = [...]map[node.Kind]*Script{
@@ -98,23 +98,23 @@ var scripts = [...]map[node.Kind]*Script{
 			ticketOrNone(op, w)
 		}),
 		node.Raise: newScript("fence mutex/raise", all(locks, fences), func(op *node.Op, w *Writer) {
-			w.add(op.Holder, op.Token, op.Retain.Milliseconds())
+			w.add(op.Holder, op.Token, op.CounterTTL.Milliseconds())
 		}),
 		node.Extend: newScript("clock fence last mutex/extend", all(locks, fences, last), lengthen),
 		node.Repair: newScript("clock fence last mutex/repair", all(gone, locks, fences, last), lengthen),
 		node.Release: newScript("clock room mutex/room mutex/release", all(locks, nexts, rooms, markIfAny), func(op *node.Op, w *Writer) {
-			w.add(op.Holder, len(op.Keys), op.Rest.Milliseconds(), flag(op.Withdraw), op.Mark.Milliseconds(), flag(op.MarkAlways))
+			w.add(op.Holder, len(op.Keys), op.MinHold.Milliseconds(), flag(op.Rollback), op.TombstoneTTL.Milliseconds(), flag(op.ForceTombstone))
 			if t := op.Ticket; t != nil {
 				w.add(t.Waiter, mutexMode(op), t.Number, t.Channel)
 			}
 		}),
 		node.Verify: newScript("mutex/verify", locks, func(op *node.Op, w *Writer) { w.add(op.Holder) }),
-		node.Join: newScript("clock room copies mutex/room mutex/join", all(nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
+		node.Enqueue: newScript("clock room copies mutex/room mutex/join", all(nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
 			t := op.Ticket
 			w.add(t.Waiter, mutexMode(op), state(t), t.Number, t.Channel)
 		}),
 		node.Inspect: newScript("clock copies mutex/inspect", all(locks, fences, rooms, copies), func(*node.Op, *Writer) {}),
-		node.Leave:   newScript("clock room mutex/room mutex/leave", all(nexts, locks, rooms), func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }),
+		node.Dequeue: newScript("clock room mutex/room mutex/leave", all(nexts, locks, rooms), func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }),
 	},
 	node.Semaphore: single("single/semaphore"),
 	node.Reader:    single("single/rw single/reader"),
@@ -125,23 +125,23 @@ var scripts = [...]map[node.Kind]*Script{
 func single(front string) map[node.Kind]*Script {
 	steps := map[node.Kind]func(op *node.Op, w *Writer){
 		node.Acquire: func(op *node.Op, w *Writer) {
-			w.add(op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds())
+			w.add(op.TTL.Milliseconds(), op.Floor, op.CounterTTL.Milliseconds())
 			ticketOrNone(op, w)
 			termsIfAny(op, w)
 		},
-		node.Raise:  func(op *node.Op, w *Writer) { w.add(op.Token, op.Retain.Milliseconds()) },
+		node.Raise:  func(op *node.Op, w *Writer) { w.add(op.Token, op.CounterTTL.Milliseconds()) },
 		node.Extend: prolong,
 		node.Repair: prolong,
 		node.Release: func(op *node.Op, w *Writer) {
-			w.add(op.Mark.Milliseconds(), flag(op.MarkAlways))
+			w.add(op.TombstoneTTL.Milliseconds(), flag(op.ForceTombstone))
 			if t := op.Ticket; t != nil {
 				w.add(t.Waiter, t.Number, t.Channel)
 			}
 		},
 		node.Verify:  func(*node.Op, *Writer) {},
 		node.Inspect: func(*node.Op, *Writer) {},
-		node.Join:    ticketOrNone,
-		node.Leave:   func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) },
+		node.Enqueue: ticketOrNone,
+		node.Dequeue: func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) },
 	}
 	of := map[node.Kind]*Script{}
 	for kind, step := range steps {
@@ -165,15 +165,15 @@ func single(front string) map[node.Kind]*Script {
 
 // grant appends the arguments of mutex/grant.lua.
 func grant(op *node.Op, w *Writer) {
-	w.add(op.Holder, len(op.Keys), op.TTL.Milliseconds(), op.Floor, op.Retain.Milliseconds(), terms(op), op.Stays.Milliseconds())
+	w.add(op.Holder, len(op.Keys), op.TTL.Milliseconds(), op.Floor, op.CounterTTL.Milliseconds(), terms(op), op.Lifetime.Milliseconds())
 }
 
 // terms returns the terms of the restart guard, or "" if it is off.
 func terms(op *node.Op) string {
-	if !op.Guard.IsOn() {
+	if !op.Guard.Enabled() {
 		return ""
 	}
-	return op.Guard.Terms()
+	return op.Guard.QuarantinePolicy()
 }
 
 // lengthen appends the arguments of Extend and Repair: the holder, then those of prolong.
@@ -183,16 +183,16 @@ func lengthen(op *node.Op, w *Writer) {
 }
 
 func prolong(op *node.Op, w *Writer) {
-	w.add(op.TTL.Milliseconds(), op.Token, op.Retain.Milliseconds())
-	if op.Guard.IsOn() {
-		w.add(op.Stays.Milliseconds())
+	w.add(op.TTL.Milliseconds(), op.Token, op.CounterTTL.Milliseconds())
+	if op.Guard.Enabled() {
+		w.add(op.Lifetime.Milliseconds())
 	}
 }
 
 // termsIfAny appends what an Acquire needs for the restart guard.
 func termsIfAny(op *node.Op, w *Writer) {
-	if op.Guard.IsOn() {
-		w.add(op.Guard.Terms(), op.Stays.Milliseconds())
+	if op.Guard.Enabled() {
+		w.add(op.Guard.QuarantinePolicy(), op.Lifetime.Milliseconds())
 	}
 }
 
@@ -260,16 +260,16 @@ var (
 	locks  = each(func(k *node.Keys) string { return k.Lock })
 	fences = each(func(k *node.Keys) string { return k.Fence })
 	issued = each(func(k *node.Keys) string { return k.Issued })
-	nexts  = each(func(k *node.Keys) string { return k.Next })
+	nexts  = each(func(k *node.Keys) string { return k.Reservation })
 	copies = each(func(k *node.Keys) string { return k.Copies })
-	rooms  = all(each(func(k *node.Keys) string { return k.Line }), each(func(k *node.Keys) string { return k.Seats }))
+	rooms  = all(each(func(k *node.Keys) string { return k.Queue }), each(func(k *node.Keys) string { return k.Waiters }))
 )
 
 // holds appends the keys of the holders, for a lock that is no mutex.
 func holds(op *node.Op, w *Writer) {
 	k := &op.Keys[0]
 	if op.Primitive == node.Semaphore {
-		w.add(k.Slots, k.Until)
+		w.add(k.Slots, k.Expiries)
 		return
 	}
 	w.add(k.Readers, k.Writer)
@@ -278,24 +278,24 @@ func holds(op *node.Op, w *Writer) {
 // last appends the key that says when the last lock on the node ends, if the client has the restart guard. Clusters
 // have no guard, as all keys of a script must be in one slot.
 func last(op *node.Op, w *Writer) {
-	if op.Guard.IsOn() {
-		w.add(op.Guard.Last)
+	if op.Guard.Enabled() {
+		w.add(op.Guard.Horizon)
 	}
 }
 
 // memory appends the keys of record.lua, if the client has the restart guard.
 func memory(op *node.Op, w *Writer) {
-	if op.Guard.IsOn() {
-		w.addInterned(op.Guard.Record, op.Guard.Last, op.Guard.Asked)
+	if op.Guard.Enabled() {
+		w.addInterned(op.Guard.Record, op.Guard.Horizon, op.Guard.DetectedAt)
 	}
 }
 
 // gone appends the key of the holder's mark, one for all names.
-func gone(op *node.Op, w *Writer) { w.add(op.Keys[0].Gone(op.Holder)) }
+func gone(op *node.Op, w *Writer) { w.add(op.Keys[0].Tombstone(op.Holder)) }
 
 // markIfAny appends the same key if a Release may have to leave the mark.
 func markIfAny(op *node.Op, w *Writer) {
-	if op.Mark > 0 {
+	if op.TombstoneTTL > 0 {
 		gone(op, w)
 	}
 }

@@ -20,21 +20,21 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 		}
 		if step%100 == 0 || step%100 == 10 { // begins a quarantine, and ends it
 			for i, n := range []node.Node{p.A, p.B} {
-				check := &node.Op{Kind: node.Check, Guard: guard, Seen: s.records[i], Floor: p.Now().UnixMicro()}
-				s.records[i] = Ask(n, check).Memory.Record
+				check := &node.Op{Kind: node.Check, Guard: guard, Expected: s.records[i], Floor: p.Now().UnixMicro()}
+				s.records[i] = Ask(n, check).Restart.Record
 			}
 		}
 		ops := s.batch(p.Now())
 		for i, va := range send(ops) {
 			general := *ops[i]
-			general.MarkAlways = true // has no effect without Mark, but is never batched
+			general.ForceTombstone = true // has no effect without Mark, but is never batched
 			vb := Ask(p.B, &general)
 			if problem := differ(ops[i], va, vb); problem != "" {
 				t.Fatalf("seed %d, step %d: %s\n%+v\nbatch: %+v\nalone: %+v", seed, step, problem, *ops[i], va, vb)
 			}
 		}
 		check := &node.Op{Kind: node.Check, Guard: guard, Floor: p.Now().UnixMicro()}
-		if ma, mb := Ask(p.A, check).Memory, Ask(p.B, check).Memory; ma.Left != mb.Left || ma.Longest != mb.Longest {
+		if ma, mb := Ask(p.A, check).Restart, Ask(p.B, check).Restart; ma.Remaining != mb.Remaining || ma.Longest != mb.Longest {
 			t.Fatalf("seed %d, step %d: RECORD:last differs\nbatch: %+v\nalone: %+v", seed, step, ma, mb)
 		}
 		compareCalls(t, p, a, b)
@@ -52,11 +52,11 @@ func (s *sequence) batch(now time.Time) []*node.Op {
 		name, ttl := s.rng.IntN(names), pick(s.rng, short, long)
 		op := &node.Op{
 			Kind: pick(s.rng, node.Acquire, node.Release), Keys: s.keys[name : name+1], Holder: fmt.Sprint("holder-", s.rng.IntN(2)),
-			TTL: ttl, Stays: ttl, Floor: s.stamp(now), Retain: pick(s.rng, 0, short, long, long), Guard: g,
+			TTL: ttl, Lifetime: ttl, Floor: s.stamp(now), CounterTTL: pick(s.rng, 0, short, long, long), Guard: g,
 		}
 		switch {
 		case op.Kind == node.Release && s.rng.IntN(10) == 0:
-			op.Mark, op.MarkAlways = short, true
+			op.TombstoneTTL, op.ForceTombstone = short, true
 		case op.Kind == node.Acquire && s.rng.IntN(2) == 0:
 			op.Ticket = &node.Ticket{Waiter: op.Holder, Channel: pick(s.rng, channels[0], channels[0], channels[1]), New: true}
 		}

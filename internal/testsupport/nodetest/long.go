@@ -10,7 +10,7 @@ import (
 // longLocks checks the index, copies and tombstones of one primitive. The node copies its own index after losing the lock.
 func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 	t.Helper()
-	guard := node.NewGuard("long-"+p.String(), time.Second)
+	guard := node.NewRestartGuard("long-"+p.String(), time.Second)
 	keys, _ := node.NewKeys("long", p.String()) // the name is valid
 	step := func(kind node.Kind, isLong bool) node.Vote {
 		op := &node.Op{Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a b", Guard: guard, Long: isLong, Token: 1}
@@ -23,7 +23,7 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 		return Ask(n, op)
 	}
 	list := func() *node.Page {
-		return Ask(n, &node.Op{Kind: node.List, Guard: guard, Page: &node.Page{}}).Memory.Page
+		return Ask(n, &node.Op{Kind: node.ListLong, Guard: guard, Page: &node.Page{}}).Restart.Page
 	}
 	want := func(when string, holds, entries int) {
 		t.Helper()
@@ -32,18 +32,18 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 		}
 	}
 
-	record := Ask(n, &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}).Memory.Record
+	record := Ask(n, &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}).Restart.Record
 	step(node.Repair, true)
 	want("after the grant", 1, 1)
 	page := list()
 	step(node.Release, false)
-	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record + "0", Page: page})
+	Ask(n, &node.Op{Kind: node.CopyLong, Guard: guard, Expected: record + "0", Page: page})
 	want("after a copy for another record", 0, 1)
 	reloaded := node.Op{Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2, Exact: true, TTL: long}
 	if p == node.Semaphore {
 		Ask(n, new(reloaded))
 	}
-	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record, Page: page})
+	Ask(n, &node.Op{Kind: node.CopyLong, Guard: guard, Expected: record, Page: page})
 	if p == node.Semaphore {
 		if v := Ask(n, new(reloaded)); v.Verdict != node.Refused {
 			t.Errorf("a grant from an old snapshot counts despite a copy in its slot: %+v", v)
@@ -57,6 +57,6 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 	}
 	step(node.Release, true)
 	want("after the release", 0, 0)
-	Ask(n, &node.Op{Kind: node.Copy, Guard: guard, Seen: record, Page: page})
+	Ask(n, &node.Op{Kind: node.CopyLong, Guard: guard, Expected: record, Page: page})
 	want("after a late copy", 0, 0)
 }

@@ -96,7 +96,7 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 		}
 		s.learn(op, va)
 		if op.Kind == node.Check {
-			s.records = [2]node.Record{va.Memory.Record, vb.Memory.Record}
+			s.records = [2]node.Record{va.Restart.Record, vb.Restart.Record}
 		}
 		compared[[2]string{op.Primitive.String() + " " + op.Kind.String(), va.Verdict.String()}]++
 	}
@@ -112,7 +112,7 @@ func requireAll(t *testing.T, compared map[[2]string]int) {
 	for p := node.Mutex; p <= node.Writer; p++ {
 		for k := node.Acquire; k <= node.Inspect; k++ {
 			what := p.String() + " " + k.String()
-			if compared[[2]string{what, "granted"}] == 0 || k < node.Join && compared[[2]string{what, "refused"}] == 0 {
+			if compared[[2]string{what, "granted"}] == 0 || k < node.Enqueue && compared[[2]string{what, "refused"}] == 0 {
 				t.Errorf("%s: not both granted and refused: %v", what, compared)
 			}
 			if k == node.Acquire && compared[[2]string{what, "unknown"}] == 0 {
@@ -193,9 +193,9 @@ func differ(op *node.Op, a, b node.Vote) string {
 		return "an error"
 	case a.Verdict != b.Verdict || a.Reason != b.Reason:
 		return "the verdicts differ"
-	case a.Holder != b.Holder || a.Holders != b.Holders || a.Which != b.Which || a.Slot != b.Slot:
+	case a.Holder != b.Holder || a.Holders != b.Holders || a.NameIndex != b.NameIndex || a.Slot != b.Slot:
 		return "the holders differ"
-	case a.Open != b.Open || a.Soon != b.Soon:
+	case a.Unresolved != b.Unresolved || a.VotesSoon != b.VotesSoon:
 		return "only one may vote soon"
 	case a.TTL != b.TTL:
 		return "the TTLs differ"
@@ -204,7 +204,7 @@ func differ(op *node.Op, a, b node.Vote) string {
 	case a.Ticket != b.Ticket || a.Position != b.Position || a.Free != b.Free:
 		return "the tickets differ"
 	case op.Kind == node.Check:
-		return differInMemory(*a.Memory, *b.Memory)
+		return differInMemory(*a.Restart, *b.Restart)
 	case !reflect.DeepEqual(a.View, b.View):
 		return fmt.Sprintf("the views differ: %+v and %+v", a.View, b.View)
 	case op.Kind == node.Inspect && a.View == nil:
@@ -216,10 +216,10 @@ func differ(op *node.Op, a, b node.Vote) string {
 }
 
 // differInMemory returns how two masters' memories differ, apart from their ids.
-func differInMemory(a, b node.Memory) string {
+func differInMemory(a, b node.RestartState) string {
 	_, recordA, _ := strings.Cut(string(a.Record), " ")
 	_, recordB, _ := strings.Cut(string(b.Record), " ")
-	if recordA != recordB || a.Ago != b.Ago || a.Left != b.Left || a.Behind != b.Behind {
+	if recordA != recordB || a.Age != b.Age || a.Remaining != b.Remaining || a.Behind != b.Behind {
 		return fmt.Sprintf("the memories differ: %+v and %+v", a, b)
 	}
 	return ""

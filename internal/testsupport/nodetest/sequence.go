@@ -12,7 +12,7 @@ import (
 var channels = [...]string{"nodetest:1", "nodetest:2", "nodetest:nobody"}
 
 // guard is that of a client that has never met a master.
-var guard = node.NewGuard("conformance", short)
+var guard = node.NewRestartGuard("conformance", short)
 
 const (
 	names   = 3
@@ -46,15 +46,15 @@ func (s *sequence) next(now time.Time) *node.Op {
 		return s.check(now)
 	}
 	op := &node.Op{
-		Kind:      node.Kind(1 + s.rng.IntN(int(node.Leave))),
-		Primitive: node.Primitive(s.rng.IntN(int(node.Writer) + 1)),
-		Holder:    fmt.Sprintf("holder-%d", s.rng.IntN(4)),
-		TTL:       pick(s.rng, short, long),
-		Floor:     s.stamp(now),
-		Token:     s.token + pick[int64](s.rng, -1_000_000, 1_000_000, 5_000_000),
-		Retain:    pick(s.rng, 0, short, long, long),
-		Guard:     pick(s.rng, nil, nil, guard),
-		Stays:     pick(s.rng, short, long),
+		Kind:       node.Kind(1 + s.rng.IntN(int(node.Dequeue))),
+		Primitive:  node.Primitive(s.rng.IntN(int(node.Writer) + 1)),
+		Holder:     fmt.Sprintf("holder-%d", s.rng.IntN(4)),
+		TTL:        pick(s.rng, short, long),
+		Floor:      s.stamp(now),
+		Token:      s.token + pick[int64](s.rng, -1_000_000, 1_000_000, 5_000_000),
+		CounterTTL: pick(s.rng, 0, short, long, long),
+		Guard:      pick(s.rng, nil, nil, guard),
+		Lifetime:   pick(s.rng, short, long),
 	}
 	switch {
 	case s.rng.IntN(3) == 0:
@@ -77,7 +77,7 @@ func (s *sequence) next(now time.Time) *node.Op {
 			op.Ticket = s.ticket(op, now)
 		}
 		op.Fair = op.Ticket == nil && s.rng.IntN(2) == 0
-	case node.Join, node.Leave:
+	case node.Enqueue, node.Dequeue:
 		op.Ticket = s.ticket(op, now)
 		op.Ticket.New = false
 	case node.Renew:
@@ -95,7 +95,7 @@ func (s *sequence) next(now time.Time) *node.Op {
 
 // check asks for the nodes' records, and may tell the nodes when they vote.
 func (s *sequence) check(now time.Time) *node.Op {
-	return &node.Op{Kind: node.Check, Guard: guard, Seen: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, short), Floor: s.stamp(now), Again: s.rng.IntN(4) == 0}
+	return &node.Op{Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, short), Floor: s.stamp(now), RestartQuarantine: s.rng.IntN(4) == 0}
 }
 
 // stamp is the time on a client's clock, which may differ from the nodes' clocks.
@@ -105,30 +105,30 @@ func (s *sequence) stamp(now time.Time) int64 {
 
 // twin returns the operation for the second node. It is the same, but with the record that was seen there.
 func (s *sequence) twin(op *node.Op) *node.Op {
-	if op.Seen == "" {
+	if op.Expected == "" {
 		return op
 	}
 	twin := *op
-	twin.Seen = s.records[1]
+	twin.Expected = s.records[1]
 	return &twin
 }
 
 // release completes a release, of a lease or of a lost attempt.
 func (s *sequence) release(op *node.Op, now time.Time) {
-	op.Mark = pick(s.rng, 0, 0, short, long)
-	op.MarkAlways = s.rng.IntN(2) == 0
+	op.TombstoneTTL = pick(s.rng, 0, 0, short, long)
+	op.ForceTombstone = s.rng.IntN(2) == 0
 	if op.Primitive == node.Semaphore && s.rng.IntN(3) == 0 {
 		op.Slot = -1
 	}
 	switch {
 	case s.rng.IntN(3) == 0:
-		op.Withdraw = true
+		op.Rollback = true
 		if s.rng.IntN(2) == 0 {
 			op.Ticket = s.ticket(op, now)
 			op.Ticket.New = false
 		}
 	case op.Primitive == node.Mutex:
-		op.Rest = pick(s.rng, 0, 0, 0, short, long)
+		op.MinHold = pick(s.rng, 0, 0, 0, short, long)
 	}
 }
 
@@ -150,7 +150,7 @@ func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 // while returns how much time passes. Often a hold, a ticket or a reservation ends just then, or a microsecond earlier
 // or later.
 func (s *sequence) while() time.Duration {
-	d := pick(s.rng, node.Reserved, short, node.BeatTTL, node.BeatTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
+	d := pick(s.rng, node.ReservationTTL, short, node.TicketTTL, node.TicketTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
 	return d.Truncate(time.Microsecond) + time.Duration(s.rng.IntN(3)-1)*pick(s.rng, time.Microsecond, time.Millisecond)
 }
 
@@ -173,7 +173,7 @@ func (s *sequence) names(p node.Primitive) (keys []node.Keys) {
 func (s *sequence) anyKey() string {
 	k := s.keys[s.rng.IntN(names)].For(node.Primitive(s.rng.IntN(int(node.Writer) + 1)))
 	for {
-		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Last, k.Line, k.Seats, k.Next, k.Slots, k.Until, k.Readers, k.Writer, k.Issued); key != "" {
+		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Horizon, k.Queue, k.Waiters, k.Reservation, k.Slots, k.Expiries, k.Readers, k.Writer, k.Issued); key != "" {
 			return key
 		}
 	}

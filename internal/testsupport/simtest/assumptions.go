@@ -11,22 +11,22 @@ import (
 // This file detects where a schedule breaks an assumption of docs/guarantees.md. The checks exempt only what is affected.
 
 // resolved marks the leases that are unprotected now that a client has resolved a quarantine. The caller holds mu.
-func (h *History) resolved(l *link, seen node.Record, m *node.Memory) {
-	_, waited := seen.Silence()
+func (h *History) resolved(l *link, seen node.Record, m *node.RestartState) {
+	_, waited := seen.Quarantine()
 	for _, s := range h.stays {
 		if !h.forgot(l.node, s.called) {
 			continue
 		}
 		// Assumption "Memory": masters that have lost everything look new to a new client.
-		if seen.IsNew() && m.Record.Remembers() && h.emptied(s.called) >= h.plan.quorumOf(s.client) {
+		if seen.IsNew() && m.Record.Votes() && h.emptied(s.called) >= h.plan.quorumOf(s.client) {
 			s.unprotected, s.erased = true, true
 		}
 		// Assumption "No clock jumps": after one, a client whose clock is ahead overestimates the quarantine's age.
-		if h.overestimates(l) && m.Ago > waited && !h.hasWitness(s, l.client) {
+		if h.overestimates(l) && m.Age > waited && !h.hasWitness(s, l.client) {
 			s.unprotected, s.erased = true, true
 		}
 		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
-		if m.Ago > waited && s.longest > waited && !h.hasWitness(s, l.client) {
+		if m.Age > waited && s.longest > waited && !h.hasWitness(s, l.client) {
 			s.unprotected = true
 		}
 	}

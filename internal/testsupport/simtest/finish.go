@@ -31,7 +31,7 @@ func (w *world) finish() {
 	for _, c := range w.clients {
 		_ = c.Close()
 	}
-	time.Sleep(max(w.plan.longest(-1), w.plan.largestMaxTTL()) + 2*node.BeatTTL)
+	time.Sleep(max(w.plan.longest(-1), w.plan.largestMaxTTL()) + 2*node.TicketTTL)
 	w.checkEmpty()
 }
 

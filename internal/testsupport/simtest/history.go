@@ -142,11 +142,11 @@ func (h *History) voted(l *link, sent time.Duration, op *node.Op, v node.Vote) {
 // trackRestarts follows quarantines and copies. The caller holds mu.
 func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
 	switch {
-	case v.Reason == node.Silent:
+	case v.Reason == node.Quarantined:
 		h.abstained(l, v)
-	case op.Kind == node.Check && op.Seen != "" && v.Memory != nil:
-		h.resolved(l, op.Seen, v.Memory)
-	case op.Kind == node.Copy:
+	case op.Kind == node.Check && op.Expected != "" && v.Restart != nil:
+		h.resolved(l, op.Expected, v.Restart)
+	case op.Kind == node.CopyLong:
 		h.copied(l.node, op.Page)
 	case op.Kind == node.Acquire && h.isStaleCopy(l.node, v):
 		h.excuse(l.node)

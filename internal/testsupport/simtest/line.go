@@ -13,7 +13,7 @@ func (h *History) lined(at int, op *node.Op, v node.Vote) {
 		h.waiters[op.Ticket.Waiter] = h.byTTL[op.TTL]
 	}
 	s := h.waiters[op.Ticket.Waiter]
-	if s == nil || op.Kind != node.Join || !op.Ticket.Settled || v.Verdict != node.Granted {
+	if s == nil || op.Kind != node.Enqueue || !op.Ticket.Settled || v.Verdict != node.Granted {
 		return
 	}
 	s.places[at] = true
@@ -151,15 +151,15 @@ func (h *History) bound() time.Duration {
 	case h.plan.Clients[0].Far > 500*ms: // see distant: the acquire, the raise, and their confirmations
 		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
 	case h.plan.Loss > 0.05: // attempts fail in a row, as in an outage
-		return backOff + node.BeatTTL
+		return backOff + node.TicketTTL
 	case lossy != faulty && h.plan.Nodes > 2: // only a minority has a ticket that nobody removes
 		return 2300 * time.Millisecond
 	case troubled:
-		return node.BeatTTL + latest
+		return node.TicketTTL + latest
 	case h.plan.looks():
 		return time.Second
 	case h.plan.Nodes%2 == 0 || h.plan.changesMembership(): // a reservation on half of the masters has to expire first
-		return node.Reserved + 80*time.Millisecond + 3*h.plan.Reach
+		return node.ReservationTTL + 80*time.Millisecond + 3*h.plan.Reach
 	default:
 		return 80*time.Millisecond + 3*h.plan.Reach
 	}

@@ -58,8 +58,8 @@ func newNetwork(p *Plan, log *History) *network {
 
 // deploy lets a new master vote, as the first client does.
 func deploy(m *memnode.Master) {
-	check := node.Op{Kind: node.Check, Guard: node.NewGuard("lock", time.Second)}
-	check.Seen = m.Run(&check).Memory.Record
+	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard("lock", time.Second)}
+	check.Expected = m.Run(&check).Restart.Record
 	m.Run(&check)
 }
 

@@ -96,10 +96,10 @@ func (p *printer) answer(v node.Vote) string {
 	case v.Reason == node.Held:
 		words = fmt.Sprintf("held by %s for %v", p.name(v.Holder), v.TTL)
 	case v.Verdict == node.Refused:
-		words = [...]string{node.Missing: "has nothing", node.Gone: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
-	case v.Memory != nil && v.Memory.Page == nil:
-		_, state, _ := strings.Cut(string(v.Memory.Record), " ")
-		words = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Memory.Left)
+		words = [...]string{node.Missing: "has nothing", node.Tombstoned: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
+	case v.Restart != nil && v.Restart.Page == nil:
+		_, state, _ := strings.Cut(string(v.Restart.Record), " ")
+		words = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Restart.Remaining)
 	case v.Err != nil:
 		words = v.Err.Error()
 	}

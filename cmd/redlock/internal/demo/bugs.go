@@ -66,8 +66,8 @@ type replyRewriter struct {
 // Reply completes the original call.
 func (r replyRewriter) Reply(c *node.Call) {
 	v, _ := c.Vote()
-	if v.Fate == node.Unsent {
-		v.Fate = node.Done // the original call counts as sent, but it has done nothing and never will
+	if v.Delivery == node.Unsent {
+		v.Delivery = node.Replied // the original call counts as sent, but it has done nothing and never will
 	}
 	r.rewrite(c.Op, &v)
 	r.call.Answer(v)

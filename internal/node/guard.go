@@ -20,9 +20,9 @@ type RestartGuard struct {
 	// block. Set it before the first operation.
 	OnUnresolved func()
 
-	maxTTL   time.Duration
-	old, new string // what Terms returns
-	voted    atomic.Bool
+	maxTTL               time.Duration
+	oldPolicy, newPolicy string // what Terms returns
+	voted                atomic.Bool
 }
 
 // NewRestartGuard returns the guard of a client with this key prefix. maxTTL is how long a master is silent if the others
@@ -35,13 +35,13 @@ func NewRestartGuard(prefix string, maxTTL time.Duration) *RestartGuard {
 	}
 	if maxTTL > 0 {
 		ms := strconv.FormatInt(maxTTL.Milliseconds(), 10)
-		g.old, g.new = "old "+ms, "new "+ms
+		g.oldPolicy, g.newPolicy = "old "+ms, "new "+ms
 	}
 	return g
 }
 
 // Enabled reports whether the guard is on.
-func (g *RestartGuard) Enabled() bool { return g != nil && g.old != "" }
+func (g *RestartGuard) Enabled() bool { return g != nil && g.oldPolicy != "" }
 
 // IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
 func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
@@ -64,9 +64,9 @@ func (g *RestartGuard) ObserveVote(v Vote) {
 // is "".
 func (g *RestartGuard) QuarantinePolicy() string {
 	if g.voted.Load() {
-		return g.old
+		return g.oldPolicy
 	}
-	return g.new
+	return g.newPolicy
 }
 
 // Record is what a master stores about itself, in one key that never expires:

@@ -53,13 +53,13 @@ const (
 
 // String returns the verb.
 func (k Kind) String() string {
-	if k == 0 || int(k) >= len(verbs) {
+	if k == 0 || int(k) >= len(kindNames) {
 		return "unknown operation"
 	}
-	return verbs[k]
+	return kindNames[k]
 }
 
-var verbs = [...]string{
+var kindNames = [...]string{
 	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
 	Enqueue: "join", Renew: "renew", Dequeue: "leave", Inspect: "inspect", Check: "check", Probe: "probe", ListLong: "list", CopyLong: "copy",
 }

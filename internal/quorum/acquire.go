@@ -13,41 +13,41 @@ import (
 // is final, and the waiter's ticket is removed from every node. If it loses, there is no claim: the engine withdraws
 // all that the attempt has left or may have left. Only the ticket stays on the nodes that were asked.
 func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
-	share, ok := e.coming.enter(ctx, &req)
+	share, ok := e.acquires.enter(ctx, &req)
 	if !ok {
-		return nil, e.unasked()
+		return nil, e.notAdmitted()
 	}
-	defer e.coming.leave(share)
+	defer e.acquires.leave(share)
 	if req.OnAdmit != nil {
 		req.OnAdmit()
 	}
-	c := &Claim{engine: e, req: req, primitive: req.Primitive, longest: req.TTL, traces: make([]trace, len(e.nodes))}
+	c := &Claim{engine: e, req: req, primitive: req.Primitive, longestTTL: req.TTL, states: make([]nodeState, len(e.nodes))}
 	start := e.clock.Now() // before the first message (I4)
 	op := c.acquireOp(start)
 	if req.Primitive == node.Semaphore {
-		op.Slot, op.Ranked, c.slot = int(e.chance(int64(req.Permits))), req.Ranked, -1
+		op.Slot, op.Ranked, c.slot = int(e.rand(int64(req.Permits))), req.Ranked, -1
 	}
-	a := c.put(op)
+	a := c.sendAcquire(op)
 	res := a.wait(ctx, req.Timeout)
 	roundTrip := max(0, e.clock.Since(start)-res.stalled)
 	if res.Won() && req.Primitive == node.Semaphore {
-		a, res = c.settleSlot(ctx, a, res, start)
+		a, res = c.agreeOnSlot(ctx, a, res, start)
 	}
 	if res.Won() {
-		res = c.settleToken(ctx, &a.round, res, start)
+		res = c.agreeOnToken(ctx, &a.round, res, start)
 	}
 	if res.Won() && e.isSlow(start) {
 		res = c.confirmSlowAcquire(ctx, &a.round, res, start)
 	}
 	if res.Won() {
-		res = e.timed(res, req.TTL, start)
+		res = e.withValidity(res, req.TTL, start)
 	}
 	if !res.Won() {
 		c.ReleaseAsync(0)
 		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
 		return nil, res
 	}
-	c.hold()
+	c.markHeld()
 	if req.Replaces != nil {
 		c.releasePredecessor()
 	}
@@ -62,7 +62,7 @@ func (c *Claim) isYounger(votes []node.Vote) bool {
 
 // acquireOp returns the acquire of a round that begins at start.
 func (c *Claim) acquireOp(start drift.Instant) *node.Op {
-	op := c.op(node.Acquire, c.req.TTL)
+	op := c.newOp(node.Acquire, c.req.TTL)
 	op.Floor, op.Ticket, op.Fair = start.Wall.UnixMicro(), c.req.Ticket, c.req.Fair
 	if d := c.req.Replaces; d != nil {
 		op.Replaces, op.TombstoneTTL = d.Holder, d.TTL
@@ -70,9 +70,9 @@ func (c *Claim) acquireOp(start drift.Instant) *node.Op {
 	return op
 }
 
-// timed completes the result of a round that was won. If no time is left, there is no lease.
-func (e *Engine) timed(res Result, ttl time.Duration, start drift.Instant) Result {
-	res.Start, res.Validity, res.Remaining = start, e.MaxValidity(ttl), e.validity(ttl, start)
+// withValidity completes the result of a round that was won. If no time is left, there is no lease.
+func (e *Engine) withValidity(res Result, ttl time.Duration, start drift.Instant) Result {
+	res.Start, res.Validity, res.Remaining = start, e.MaxValidity(ttl), e.remainingValidity(ttl, start)
 	res.Late = res.Remaining <= 0
 	return res
 }
@@ -84,8 +84,8 @@ type acquisition struct {
 	claim *Claim
 }
 
-// put sends an acquire to every node.
-func (c *Claim) put(op *node.Op) *acquisition {
+// sendAcquire sends an acquire to every node.
+func (c *Claim) sendAcquire(op *node.Op) *acquisition {
 	a := &acquisition{c.engine.makeRound(), c}
 	op.Cache = &a.args
 	if op.Replaces == "" { // a takeover cannot be retried, so it awaits every vote that can decide it
@@ -93,87 +93,87 @@ func (c *Claim) put(op *node.Op) *acquisition {
 	}
 	for i, n := range c.engine.nodes {
 		c.mu.Lock()
-		if call := &a.calls[i]; c.traces[i].call == nil {
-			c.traces[i].call = call
+		if call := &a.calls[i]; c.states[i].last == nil {
+			c.states[i].last = call
 		} else {
-			c.traces[i].follow(call)
+			c.states[i].addCall(call)
 		}
 		c.mu.Unlock()
-		a.ask(n, i, op, a)
+		a.send(n, i, op, a)
 	}
 	return a
 }
 
 // Reply counts the answer of one node.
 func (a *acquisition) Reply(call *node.Call) {
-	v := a.engine.answer(call)
+	v := a.engine.observeReply(call)
 	a.engine.guard.ObserveVote(v)
 	if v.Unresolved {
 		a.engine.ResolveQuarantine()
 	}
 	c := a.claim
-	a.count(c.believe(call, v))
+	a.countVote(c.effectiveVerdict(call, v))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held && c.traces[call.Node].call == call {
-		c.tidy(call.Node, v)
+	if c.held && c.states[call.Node].last == call {
+		c.reconcileNode(call.Node, v)
 	}
 }
 
-// believe returns what an answer counts as. A granted slot does not count if an earlier acquire is in doubt on this
+// effectiveVerdict returns what an answer counts as. A granted slot does not count if an earlier acquire is in doubt on this
 // node. That one asked for another slot. It may still arrive, and would move the grant there (I2).
-func (c *Claim) believe(call *node.Call, v node.Vote) node.Verdict {
+func (c *Claim) effectiveVerdict(call *node.Call, v node.Vote) node.Verdict {
 	if c.req.Primitive != node.Semaphore || v.Verdict != node.Granted {
 		return v.Verdict
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if doubts, _ := c.traces[call.Node].count(); doubts > 0 {
+	if doubts, _ := c.states[call.Node].countSetters(); doubts > 0 {
 		return node.Unknown
 	}
 	return node.Granted
 }
 
-// hold marks the claim as held, and cleans up on the nodes that have answered.
-func (c *Claim) hold() {
+// markHeld marks the claim as held, and cleans up on the nodes that have answered.
+func (c *Claim) markHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = true
-	for i := range c.traces {
-		if v, answered := c.traces[i].call.Vote(); answered {
-			c.tidy(i, v)
+	for i := range c.states {
+		if v, answered := c.states[i].last.Vote(); answered {
+			c.reconcileNode(i, v)
 		}
 	}
 }
 
-// tidy cleans up on node i, whose answer to the last acquire was v, unless it has granted the final slot. It removes
+// reconcileNode cleans up on node i, whose answer to the last acquire was v, unless it has granted the final slot. It removes
 // the ticket. In a semaphore, it also repairs the claim: this moves another slot to the final one, or gives it back.
 // The repair takes the final slot on nodes that had refused, too. As long as the nodes differ about which slots are
 // free, the next caller hardly finds one that a majority grants. The caller holds mu.
-func (c *Claim) tidy(i int, v node.Vote) {
+func (c *Claim) reconcileNode(i int, v node.Vote) {
 	if v.Verdict == node.Granted && v.Slot == c.slot {
 		return
 	}
-	if _, setters := c.traces[i].count(); c.primitive == node.Semaphore && !c.gone && (setters > 0 || v.Verdict == node.Refused) {
-		c.repairAt(i, c.op(node.Repair, c.longest))
+	if _, setters := c.states[i].countSetters(); c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
+		c.repairNode(i, c.newOp(node.Repair, c.longestTTL))
 	}
 	if c.req.Ticket != nil {
-		c.engine.leaveLine(i, c.op(node.Dequeue, 0), c.req.Ticket)
+		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
 	}
 }
 
-// settleSlot finds a slot that a majority grants. If several callers come at the same time, the nodes may have granted
+// agreeOnSlot finds a slot that a majority grants. If several callers come at the same time, the nodes may have granted
 // them different slots. Then it asks for each of these slots in turn, with at most as many rounds as there are nodes.
 // It also tries slots that slower nodes have granted in the meantime.
-func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
-	slot, nodes := nextOffer(&first.round, nil)
-	if nodes >= Size(len(c.traces)) {
+func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
+	slot, nodes := mostGrantedSlot(&first.round, nil)
+	if nodes >= Size(len(c.states)) {
 		c.slot = slot
 		return first, res
 	}
 	a := first
 	var tried []int
-	for range c.traces {
+	for range c.states {
 		op := c.acquireOp(start)
 		op.Slot, op.Exact = slot, true
 		if op.Ticket != nil && op.Ticket.New {
@@ -181,13 +181,13 @@ func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, 
 			seen.New = false
 			op.Ticket = &seen
 		}
-		a = c.put(op)
+		a = c.sendAcquire(op)
 		if res = a.wait(ctx, c.req.Timeout); res.Won() {
 			c.slot = slot
 			return a, res
 		}
 		tried = append(tried, slot)
-		if slot, nodes = nextOffer(&first.round, tried); nodes == 0 || res.Interrupted || c.engine.validity(c.req.TTL, start) <= 0 {
+		if slot, nodes = mostGrantedSlot(&first.round, tried); nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
 			break
 		}
 	}
@@ -195,8 +195,8 @@ func (c *Claim) settleSlot(ctx context.Context, first *acquisition, res Result, 
 	return a, res
 }
 
-// nextOffer returns the slot that most nodes have granted and that was not tried yet, and the number of these nodes.
-func nextOffer(r *round, tried []int) (slot, nodes int) {
+// mostGrantedSlot returns the slot that most nodes have granted and that was not tried yet, and the number of these nodes.
+func mostGrantedSlot(r *round, tried []int) (slot, nodes int) {
 	granted := map[int]int{}
 	for i := range r.calls {
 		if v, ok := r.calls[i].Vote(); ok && v.Verdict == node.Granted && !slices.Contains(tried, v.Slot) {

@@ -11,7 +11,7 @@ const maxInflightPerLock = 32
 
 // admission bounds the operations in flight, in total and for each lock.
 type admission struct {
-	total gate
+	total limiter
 
 	mu    sync.Mutex
 	locks map[lockClass]*lockShare
@@ -25,13 +25,13 @@ type lockClass struct {
 
 // lockShare limits the operations of one lockClass.
 type lockShare struct {
-	gate
+	limiter
 	class lockClass
 	users int // admitted or waiting; guarded by admission.mu
 }
 
 func newAdmission(closed <-chan struct{}) *admission {
-	return &admission{total: newGate(closed), locks: map[lockClass]*lockShare{}}
+	return &admission{total: newLimiter(closed), locks: map[lockClass]*lockShare{}}
 }
 
 // enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx ends or the
@@ -66,7 +66,7 @@ func (a *admission) retain(class lockClass) *lockShare {
 	defer a.mu.Unlock()
 	share := a.locks[class]
 	if share == nil {
-		share = &lockShare{gate: gate{make(chan struct{}, maxInflightPerLock), a.total.closed}, class: class}
+		share = &lockShare{limiter: limiter{make(chan struct{}, maxInflightPerLock), a.total.closed}, class: class}
 		a.locks[class] = share
 	}
 	share.users++

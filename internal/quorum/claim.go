@@ -30,26 +30,26 @@ type Request struct {
 // Claim is what one holder has, or may have, on the nodes. It begins with the first message and ends when the last
 // withdrawal is answered. Do not call its methods at the same time.
 type Claim struct {
-	engine    *Engine
-	req       Request
-	primitive node.Primitive // that of the request, or Reader after a downgrade
-	slot      int            // of a semaphore; -1 until it is final
-	token     int64
-	longest   time.Duration // the longest TTL that was sent to a node
-	foreign   bool          // another client made it, and may have indexed it as a long lock
+	engine     *Engine
+	req        Request
+	primitive  node.Primitive // that of the request, or Reader after a downgrade
+	slot       int            // of a semaphore; -1 until it is final
+	token      int64
+	longestTTL time.Duration // the longest TTL that was sent to a node
+	foreign    bool          // another client made it, and may have indexed it as a long lock
 
-	mu     sync.Mutex // late answers repair the claim and clean up while its methods run
-	traces []trace    // by node
-	held   bool       // it was won
-	gone   bool       // it was given back, so nothing may set it again
+	mu       sync.Mutex  // late answers repair the claim and clean up while its methods run
+	states   []nodeState // by node
+	held     bool        // it was won
+	released bool        // it was given back, so nothing may set it again
 }
 
-// trace is what a node may have of a claim.
-type trace struct {
-	call    *node.Call   // the last call that sets the lock there: an acquire or a repair
+// nodeState is what a node may have of a claim.
+type nodeState struct {
+	last    *node.Call   // the last call that sets the lock there: an acquire or a repair
 	earlier []*node.Call // calls before it that had no answer yet when it was sent
-	set     bool         // an earlier call with an answer has set the lock
-	doubts  int          // how many earlier calls got no answer and may still set the lock
+	wasSet  bool         // an earlier call with an answer has set the lock
+	inDoubt int          // how many earlier calls got no answer and may still set the lock
 	lost    bool         // the node has answered an extension that it does not have the claim
 }
 
@@ -68,23 +68,23 @@ func (c *Claim) Primitive() node.Primitive {
 
 // LongestTTL returns the longest TTL that was sent to a node. After this time, nothing is left there, even without a
 // release.
-func (c *Claim) LongestTTL() time.Duration { return c.longest }
+func (c *Claim) LongestTTL() time.Duration { return c.longestTTL }
 
 // Extend asks for ttl from now on. Call Wait for the result, before any other operation on the claim.
 func (c *Claim) Extend(ttl time.Duration) *Extension {
 	c.mu.Lock() // late answers to the acquire may clean up at the same time
-	c.longest = max(c.longest, ttl)
+	c.longestTTL = max(c.longestTTL, ttl)
 	c.mu.Unlock()
 	return c.startExtension(ttl)
 }
 
 func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	e := c.engine
-	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.op(node.Repair, ttl)}
+	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.newOp(node.Repair, ttl)}
 	x.latest = x
-	op := c.op(node.Extend, ttl)
+	op := c.newOp(node.Extend, ttl)
 	for i, n := range e.nodes {
-		x.round.ask(n, i, op, x)
+		x.round.send(n, i, op, x)
 	}
 	return x
 }
@@ -120,7 +120,7 @@ func (x *Extension) Decided() <-chan struct{} { return x.latest.round.decided }
 // Ready reports whether Wait would return at once, if the nodes were asked that long ago. It does if the extension is
 // decided, or its time is up.
 func (x *Extension) Ready(after time.Duration) bool {
-	for x.latest.round.over() {
+	for x.latest.round.isDecided() {
 		if !x.repeatIfSlow() {
 			return true
 		}
@@ -129,12 +129,12 @@ func (x *Extension) Ready(after time.Duration) bool {
 		after = x.claim.engine.clock.Since(x.latest.start)
 	}
 	limit := x.claim.req.Timeout
-	return after >= limit && (after >= connecting*limit || !x.latest.round.isConnecting())
+	return after >= limit && (after >= connectTimeoutFactor*limit || !x.latest.round.isConnecting())
 }
 
 // repeatIfSlow starts another round if the last one was won but needs confirmation, and reports whether it did.
 func (x *Extension) repeatIfSlow() bool {
-	if x.confirmed || !x.latest.round.won() {
+	if x.confirmed || !x.latest.round.isWon() {
 		return false
 	}
 	if x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start); !x.confirmed {
@@ -150,34 +150,34 @@ func (x *Extension) Wait(ctx context.Context) Result {
 	e := x.claim.engine
 	for {
 		r := x.latest.round
-		r.used = e.clock.Since(x.latest.start) // the caller may have waited for other extensions first
+		r.elapsed = e.clock.Since(x.latest.start) // the caller may have waited for other extensions first
 		res := r.wait(ctx, x.claim.req.Timeout)
 		if !res.Won() {
-			r.drop()
+			r.dropQueued()
 			return res
 		}
 		if !x.repeatIfSlow() {
-			return e.timed(res, x.ttl, x.start)
+			return e.withValidity(res, x.ttl, x.start)
 		}
 	}
 }
 
 // Reply counts the answer of one node, and repairs what it can by now.
 func (x *Extension) Reply(call *node.Call) {
-	v := x.round.engine.answer(call)
-	x.round.count(v.Verdict)
+	v := x.round.engine.observeReply(call)
+	x.round.countVote(v.Verdict)
 	c := x.claim
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v.Verdict != node.Unknown {
-		c.traces[call.Node].lost = v.Reason == node.Missing
+		c.states[call.Node].lost = v.Reason == node.Missing
 	}
-	if c.gone || !x.round.won() {
+	if c.released || !x.round.isWon() {
 		return
 	}
-	for i := range c.traces {
-		if c.traces[i].lost {
-			c.repairAt(i, x.repair)
+	for i := range c.states {
+		if c.states[i].lost {
+			c.repairNode(i, x.repair)
 		}
 	}
 }
@@ -187,28 +187,28 @@ func (x *Extension) Reply(call *node.Call) {
 func (c *Claim) NeedsRepair() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.traces, func(t trace) bool {
-		v, _ := t.call.Vote()
+	return slices.ContainsFunc(c.states, func(t nodeState) bool {
+		v, _ := t.last.Vote()
 		return t.lost || v.Reason != 0
 	})
 }
 
 // Verify asks the nodes whether they still have the claim.
 func (c *Claim) Verify(ctx context.Context) Result {
-	r := c.engine.put(c.op(node.Verify, 0), nil)
+	r := c.engine.startRound(c.newOp(node.Verify, 0), nil)
 	res := r.wait(ctx, c.req.Timeout)
 	if !res.Won() {
-		r.drop()
+		r.dropQueued()
 	}
 	return res
 }
 
-// op returns a step of this claim.
-func (c *Claim) op(kind node.Kind, ttl time.Duration) *node.Op {
+// newOp returns a step of this claim.
+func (c *Claim) newOp(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,
 		Holder: c.req.Holder, TTL: ttl, Token: c.token, Guard: c.engine.guard,
-		Long: c.engine.guard.IsLong(c.longest) || c.foreign && c.engine.guard.Enabled(),
+		Long: c.engine.guard.IsLong(c.longestTTL) || c.foreign && c.engine.guard.Enabled(),
 	}
 	for _, d := range [...]time.Duration{ttl, c.req.MinHold} {
 		if !op.Guard.IsLong(d) {
@@ -216,44 +216,44 @@ func (c *Claim) op(kind node.Kind, ttl time.Duration) *node.Op {
 		}
 	}
 	if c.req.FenceIdleTTL > 0 {
-		op.CounterTTL = c.longest + c.req.FenceIdleTTL
+		op.CounterTTL = c.longestTTL + c.req.FenceIdleTTL
 	}
 	return op
 }
 
-// all yields the calls that have set the lock or still may, in order.
-func (t *trace) all(yield func(*node.Call) bool) {
+// calls yields the calls that have set the lock or still may, in order.
+func (t *nodeState) calls(yield func(*node.Call) bool) {
 	for _, c := range t.earlier {
 		if !yield(c) {
 			return
 		}
 	}
-	yield(t.call)
+	yield(t.last)
 }
 
-// follow makes call the last one, and remembers what the calls before it may have left.
-func (t *trace) follow(call *node.Call) {
+// addCall makes call the last one, and remembers what the calls before it may have left.
+func (t *nodeState) addCall(call *node.Call) {
 	earlier := t.earlier[:0]
-	for c := range t.all {
+	for c := range t.calls {
 		switch v, answered := c.Vote(); {
 		case !answered:
 			earlier = append(earlier, c)
 		case v.Delivery == node.InDoubt:
-			t.doubts++
+			t.inDoubt++
 		case v.Verdict == node.Granted:
-			t.set = true
+			t.wasSet = true
 		}
 	}
-	t.call, t.earlier = call, earlier
+	t.last, t.earlier = call, earlier
 }
 
-// repairAt sets the claim on node i again. It does nothing while the last call that sets the lock there has no answer.
-func (c *Claim) repairAt(i int, op *node.Op) {
-	t := &c.traces[i]
-	if _, answered := t.call.Vote(); !answered {
+// repairNode sets the claim on node i again. It does nothing while the last call that sets the lock there has no answer.
+func (c *Claim) repairNode(i int, op *node.Op) {
+	t := &c.states[i]
+	if _, answered := t.last.Vote(); !answered {
 		return
 	}
-	t.follow(&node.Call{Op: op, Node: i})
+	t.addCall(&node.Call{Op: op, Node: i})
 	t.lost = false
-	c.engine.nodes[i].Put(t.call)
+	c.engine.nodes[i].Put(t.last)
 }

@@ -12,7 +12,7 @@ import (
 func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	stored := true
 	store := func(page *node.Page) bool {
-		stored = e.call(dst, &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}).Verdict == node.Granted
+		stored = e.callNode(dst, &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}).Verdict == node.Granted
 		return stored
 	}
 	var sources []int
@@ -30,7 +30,7 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 			continue
 		}
 		remaining.nodes[src] = nil
-		if witnesses, _ := remaining.witnesses(); !stored || witnesses < Size(len(states)) {
+		if witnesses, _ := remaining.informedNodes(); !stored || witnesses < Size(len(states)) {
 			return false
 		}
 	}
@@ -41,7 +41,7 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 // visited all of them. A node whose record changes may have lost entries, so that ends the scan.
 func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
 	for page := new(node.Page); ; {
-		m := e.call(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
+		m := e.callNode(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
 		if m == nil || m.Record != record && record != "" { // it is empty without permission to use INFO
 			return false
 		}
@@ -55,10 +55,10 @@ func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) boo
 	}
 }
 
-// call sends an idempotent operation to node i and returns its vote. It retries an unknown vote.
-func (e *Engine) call(i int, op *node.Op) (v node.Vote) {
+// callNode sends an idempotent operation to node i and returns its vote. It retries an unknown vote.
+func (e *Engine) callNode(i int, op *node.Op) (v node.Vote) {
 	reply := make(voteChan, 1)
-	for try := 0; try < tries && v.Verdict == node.Unknown; try++ {
+	for try := 0; try < maxTries && v.Verdict == node.Unknown; try++ {
 		e.nodes[i].Put(&node.Call{Op: op, Node: i, To: reply})
 		select {
 		case v = <-reply:

@@ -7,78 +7,78 @@ import (
 )
 
 const (
-	// retryPause is the time between two withdrawals from a node that does not answer.
-	retryPause = 100 * time.Millisecond
-	// mostOwed limits how many withdrawals are remembered for one node. Locks beyond that stay there until they expire.
-	mostOwed = 50_000
+	// releaseRetryInterval is the time between two withdrawals from a node that does not answer.
+	releaseRetryInterval = 100 * time.Millisecond
+	// maxPendingReleases limits how many withdrawals are remembered for one node. Locks beyond that stay there until they expire.
+	maxPendingReleases = 50_000
 )
 
-// debts are the withdrawals to which one node has given no usable answer. Until it answers, it gets one of them at a
+// releaseRetryQueue are the withdrawals to which one node has given no usable answer. Until it answers, it gets one of them at a
 // time. Then it gets the others too.
-type debts struct {
-	mu     sync.Mutex
-	owed   []*withdrawal
-	timer  *time.Timer // runs while there are debts
-	well   bool        // the node has answered the last withdrawal
-	closed bool
+type releaseRetryQueue struct {
+	mu         sync.Mutex
+	pending    []*nodeRelease
+	timer      *time.Timer // runs while there are debts
+	responsive bool        // the node has answered the last withdrawal
+	closed     bool
 }
 
 // add remembers a withdrawal that was not answered. It returns false if the debts are closed.
-func (d *debts) add(w *withdrawal) bool {
+func (d *releaseRetryQueue) add(w *nodeRelease) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return false
 	}
-	d.owed = append(d.owed, w)
-	d.well = false
-	if len(d.owed) == 1 {
-		d.wait()
+	d.pending = append(d.pending, w)
+	d.responsive = false
+	if len(d.pending) == 1 {
+		d.scheduleRetry()
 	}
 	return true
 }
 
-// answered notes that the node has answered a repeated withdrawal.
-func (d *debts) answered() {
+// markResponsive notes that the node has markResponsive a repeated withdrawal.
+func (d *releaseRetryQueue) markResponsive() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.well = true
-	if len(d.owed) > 0 {
-		d.wait()
+	d.responsive = true
+	if len(d.pending) > 0 {
+		d.scheduleRetry()
 	}
 }
 
-// wait sets the timer. The caller holds mu.
-func (d *debts) wait() {
+// scheduleRetry sets the timer. The caller holds mu.
+func (d *releaseRetryQueue) scheduleRetry() {
 	if d.timer == nil {
-		d.timer = time.AfterFunc(retryPause, d.pay)
+		d.timer = time.AfterFunc(releaseRetryInterval, d.retry)
 	} else {
-		d.timer.Reset(retryPause)
+		d.timer.Reset(releaseRetryInterval)
 	}
 }
 
-// pay repeats withdrawals: one, or a crowd if the node answers.
-func (d *debts) pay() {
+// retry repeats withdrawals: one, or a crowd if the node answers.
+func (d *releaseRetryQueue) retry() {
 	d.mu.Lock()
-	d.forgive()
-	n := min(1, len(d.owed))
-	if d.well {
-		n = min(crowd, len(d.owed))
+	d.dropExpired()
+	n := min(1, len(d.pending))
+	if d.responsive {
+		n = min(maxInflight, len(d.pending))
 	}
-	due := slices.Clone(d.owed[:n])
-	d.owed = slices.Delete(d.owed, 0, n)
-	if len(d.owed) > 0 {
-		d.wait()
+	due := slices.Clone(d.pending[:n])
+	d.pending = slices.Delete(d.pending, 0, n)
+	if len(d.pending) > 0 {
+		d.scheduleRetry()
 	}
 	d.mu.Unlock()
-	repeat(due)
+	resendAll(due)
 }
 
-// forgive drops withdrawals that have expired or are too many. The caller holds mu.
-func (d *debts) forgive() {
+// dropExpired drops withdrawals that have expired or are too many. The caller holds mu.
+func (d *releaseRetryQueue) dropExpired() {
 	now, kept := time.Now(), 0
-	d.owed = slices.DeleteFunc(d.owed, func(w *withdrawal) bool {
-		if kept == mostOwed || w.expired(now) {
+	d.pending = slices.DeleteFunc(d.pending, func(w *nodeRelease) bool {
+		if kept == maxPendingReleases || w.isExpired(now) {
 			w.claim.engine.EndOp()
 			return true
 		}
@@ -88,16 +88,16 @@ func (d *debts) forgive() {
 }
 
 // close repeats all withdrawals. From then on, no more are remembered.
-func (d *debts) close() {
+func (d *releaseRetryQueue) close() {
 	d.mu.Lock()
-	due := d.owed
-	d.owed, d.closed = nil, true
+	due := d.pending
+	d.pending, d.closed = nil, true
 	d.mu.Unlock()
-	repeat(due)
+	resendAll(due)
 }
 
-func repeat(due []*withdrawal) {
+func resendAll(due []*nodeRelease) {
 	for _, w := range due {
-		w.again()
+		w.resend()
 	}
 }

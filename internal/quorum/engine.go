@@ -14,30 +14,30 @@ import (
 
 // Engine runs rounds on a fixed set of nodes. Its methods are safe for concurrent use.
 type Engine struct {
-	nodes  []node.Node
-	debts  []debts    // by node
-	coming *admission // for acquires
-	going  gate       // for releases, so that they do not wait behind acquires
-	lining *admission // for heartbeats of waiters
-	exits  []gate     // by node: for removals of tickets
-	clock  drift.Clock
-	chance drift.Rand
-	factor float64
-	timers sync.Pool                             // *time.Timer, stopped; every round takes one
-	guard  *node.RestartGuard                    // nil: every node may vote
-	limit  time.Duration                         // for asking the nodes what they remember
-	watch  func(i int, k node.Kind, v node.Vote) // may be nil
+	nodes          []node.Node
+	releaseRetries []releaseRetryQueue // by node
+	acquires       *admission          // for acquires
+	releases       limiter             // for releases, so that they do not wait behind acquires
+	heartbeats     *admission          // for heartbeats of waiters
+	dequeues       []limiter           // by node: for removals of tickets
+	clock          drift.Clock
+	rand           drift.Rand
+	driftFactor    float64
+	timers         sync.Pool                             // *time.Timer, stopped; every round takes one
+	guard          *node.RestartGuard                    // nil: every node may vote
+	checkTimeout   time.Duration                         // for asking the nodes what they remember
+	onReply        func(i int, k node.Kind, v node.Vote) // may be nil
 
 	workers     errgroup.Group // one for each node
 	stopWorkers context.CancelFunc
 
 	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
 
-	mu      sync.Mutex
-	busy    int // operations under way and withdrawals without an answer; one more until Drain
-	closed  bool
-	drained chan struct{} // closed when closed is set
-	looking chan struct{} // closed when Recall is done; nil if it is not running
+	mu       sync.Mutex
+	inflight int // operations under way and withdrawals without an answer; one more until Drain
+	closed   bool
+	drained  chan struct{} // closed when closed is set
+	resolved chan struct{} // closed when Recall is done; nil if it is not running
 
 	draining chan struct{} // closed by Drain, so that nobody waits at a gate any more
 }
@@ -46,12 +46,12 @@ type Engine struct {
 func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) *Engine {
 	draining := make(chan struct{})
 	e := &Engine{
-		nodes: nodes, clock: clock, chance: rand, factor: factor, debts: make([]debts, len(nodes)), busy: 1,
-		coming: newAdmission(draining), going: newGate(draining), lining: newAdmission(draining), draining: draining, drained: make(chan struct{}),
+		nodes: nodes, clock: clock, rand: rand, driftFactor: factor, releaseRetries: make([]releaseRetryQueue, len(nodes)), inflight: 1,
+		acquires: newAdmission(draining), releases: newLimiter(draining), heartbeats: newAdmission(draining), draining: draining, drained: make(chan struct{}),
 		unresponsive: make([]atomic.Bool, len(nodes)),
 	}
 	for range nodes {
-		e.exits = append(e.exits, newGate(draining))
+		e.dequeues = append(e.dequeues, newLimiter(draining))
 	}
 	return e
 }
@@ -73,14 +73,14 @@ func (e *Engine) Stop() error {
 
 // OnReply calls f with every answer of a node, and with the node's index. f must not block. Call OnReply before the first
 // operation.
-func (e *Engine) OnReply(f func(i int, k node.Kind, v node.Vote)) { e.watch = f }
+func (e *Engine) OnReply(f func(i int, k node.Kind, v node.Vote)) { e.onReply = f }
 
-// answer returns the answer of a node, and tells the watcher.
-func (e *Engine) answer(c *node.Call) node.Vote {
+// observeReply returns the observeReply of a node, and tells the watcher.
+func (e *Engine) observeReply(c *node.Call) node.Vote {
 	v, _ := c.Vote()
 	e.unresponsive[c.Node].Store(v.Delivery != node.Replied)
-	if e.watch != nil {
-		e.watch(c.Node, c.Op.Kind, v)
+	if e.onReply != nil {
+		e.onReply(c.Node, c.Op.Kind, v)
 	}
 	return v
 }
@@ -96,28 +96,28 @@ func (e *Engine) BeginOp() bool {
 	if e.closed {
 		return false
 	}
-	e.busy++
+	e.inflight++
 	return true
 }
 
 // EndOp ends an operation.
-func (e *Engine) EndOp() { e.add(-1) }
+func (e *Engine) EndOp() { e.addInflight(-1) }
 
-// add changes the number of operations under way. At 0, the engine ends.
-func (e *Engine) add(n int) {
+// addInflight changes the number of operations under way. At 0, the engine ends.
+func (e *Engine) addInflight(n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.busy += n
-	if e.busy == 0 {
-		e.shut()
+	e.inflight += n
+	if e.inflight == 0 {
+		e.closeLocked()
 	}
 }
 
 // Drain waits until nothing is under way, or until ctx ends. It repeats withdrawals without an answer, but not for
 // long. After that, no operation can begin.
 func (e *Engine) Drain(ctx context.Context) {
-	for i := range e.debts {
-		e.debts[i].close()
+	for i := range e.releaseRetries {
+		e.releaseRetries[i].close()
 	}
 	close(e.draining)
 	e.EndOp()
@@ -125,20 +125,20 @@ func (e *Engine) Drain(ctx context.Context) {
 	case <-e.drained:
 	case <-ctx.Done():
 		e.mu.Lock()
-		e.shut()
+		e.closeLocked()
 		e.mu.Unlock()
 	}
 }
 
-// shut ends the engine. The caller holds mu.
-func (e *Engine) shut() {
+// closeLocked ends the engine. The caller holds mu.
+func (e *Engine) closeLocked() {
 	if !e.closed {
 		e.closed = true
 		close(e.drained)
 	}
 }
 
-func (e *Engine) over() bool {
+func (e *Engine) isClosed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.closed
@@ -146,11 +146,11 @@ func (e *Engine) over() bool {
 
 // MaxValidity returns how long a lease of ttl is valid, from the start of its round.
 func (e *Engine) MaxValidity(ttl time.Duration) time.Duration {
-	return drift.Validity(ttl, 0, e.factor)
+	return drift.Validity(ttl, 0, e.driftFactor)
 }
 
-// timer returns a timer that fires after d.
-func (e *Engine) timer(d time.Duration) *time.Timer {
+// getTimer returns a getTimer that fires after d.
+func (e *Engine) getTimer(d time.Duration) *time.Timer {
 	if t, ok := e.timers.Get().(*time.Timer); ok {
 		t.Reset(d)
 		return t
@@ -158,26 +158,26 @@ func (e *Engine) timer(d time.Duration) *time.Timer {
 	return time.NewTimer(d)
 }
 
-// spare takes a timer back.
-func (e *Engine) spare(t *time.Timer) {
+// putTimer takes a timer back.
+func (e *Engine) putTimer(t *time.Timer) {
 	t.Stop()
 	e.timers.Put(t)
 }
 
-// validity returns how long a lease of ttl is still valid if its round began at start.
-func (e *Engine) validity(ttl time.Duration, start drift.Instant) time.Duration {
-	return drift.Validity(ttl, e.clock.Since(start), e.factor)
+// remainingValidity returns how long a lease of ttl is still valid if its round began at start.
+func (e *Engine) remainingValidity(ttl time.Duration, start drift.Instant) time.Duration {
+	return drift.Validity(ttl, e.clock.Since(start), e.driftFactor)
 }
 
-// put sends op to every node, in order, and returns the round that counts the answers. Nodes marked in done count as
+// startRound sends op to every node, in order, and returns the round that counts the answers. Nodes marked in done count as
 // granted, and are not asked. If one call fails, the others go on.
-func (e *Engine) put(op *node.Op, done []bool) *round {
+func (e *Engine) startRound(op *node.Op, done []bool) *round {
 	r := e.newRound()
 	for i, n := range e.nodes {
 		if done != nil && done[i] {
-			r.skip(i)
+			r.presetGranted(i)
 		} else {
-			r.ask(n, i, op, r)
+			r.send(n, i, op, r)
 		}
 	}
 	return r

@@ -26,8 +26,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const limit = 500 * time.Millisecond
 
-// puppet is a node that answers what the test says, when the test says it.
-type puppet struct {
+// stubNode is a node that answers what the test says, when the test says it.
+type stubNode struct {
 	name string
 	hold bool // calls stay queued until the test takes them
 
@@ -37,13 +37,13 @@ type puppet struct {
 	reply func(op *node.Op) node.Vote
 }
 
-func (p *puppet) String() string { return p.name }
+func (p *stubNode) String() string { return p.name }
 
-func (p *puppet) Serve(context.Context) error { return nil }
+func (p *stubNode) Serve(context.Context) error { return nil }
 
-func (p *puppet) Listen(string, func(string), func(error)) (stop func()) { return func() {} }
+func (p *stubNode) Listen(string, func(string), func(error)) (stop func()) { return func() {} }
 
-func (p *puppet) Put(c *node.Call) {
+func (p *stubNode) Put(c *node.Call) {
 	p.mu.Lock()
 	p.calls, p.ops = append(p.calls, c), append(p.ops, c.Op)
 	reply, hold := p.reply, p.hold
@@ -54,7 +54,7 @@ func (p *puppet) Put(c *node.Call) {
 }
 
 // answer answers the i-th call.
-func (p *puppet) answer(i int, v node.Vote) {
+func (p *stubNode) answer(i int, v node.Vote) {
 	p.mu.Lock()
 	c := p.calls[i]
 	p.mu.Unlock()
@@ -63,7 +63,7 @@ func (p *puppet) answer(i int, v node.Vote) {
 }
 
 // asked returns the kinds of the operations that were put, in order.
-func (p *puppet) asked() (kinds []node.Kind) {
+func (p *stubNode) asked() (kinds []node.Kind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, op := range p.ops {
@@ -72,16 +72,16 @@ func (p *puppet) asked() (kinds []node.Kind) {
 	return kinds
 }
 
-func (p *puppet) op(i int) node.Op {
+func (p *stubNode) op(i int) node.Op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return *p.ops[i]
 }
 
-func puppets(n int) (ps []*puppet, e *quorum.Engine) {
+func newStubEngine(n int) (ps []*stubNode, e *quorum.Engine) {
 	nodes := make([]node.Node, n)
 	for i := range nodes {
-		p := &puppet{name: fmt.Sprint(i)}
+		p := &stubNode{name: fmt.Sprint(i)}
 		ps, nodes[i] = append(ps, p), p
 	}
 	return ps, quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
@@ -96,9 +96,9 @@ func request(t *testing.T, holder string) quorum.Request {
 	return quorum.Request{Keys: []node.Keys{keys}, Holder: holder, TTL: 10 * time.Second, FenceIdleTTL: time.Hour, Timeout: limit}
 }
 
-// outOfReach returns the replies of a node that loses the answers to acquires. From then on it is down, until up is
+// downAfterAcquire returns the replies of a node that loses the answers to acquires. From then on it is down, until up is
 // set.
-func outOfReach(up *atomic.Bool) func(op *node.Op) node.Vote {
+func downAfterAcquire(up *atomic.Bool) func(op *node.Op) node.Vote {
 	return func(op *node.Op) node.Vote {
 		switch {
 		case op.Kind == node.Acquire:
@@ -138,7 +138,7 @@ func acquire(ctx context.Context, e *quorum.Engine, req quorum.Request) *attempt
 
 func TestAWonRoundDoesNotWaitForTheSlowest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(3)
+		ps, e := newStubEngine(3)
 		a := acquire(t.Context(), e, request(t, "a"))
 		ps[0].answer(0, granted(7))
 		ps[2].answer(0, granted(7))
@@ -168,7 +168,7 @@ func TestALostRoundIsDecidedWhenItsReasonIsCertain(t *testing.T) {
 		{"all hang", nil, limit, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ps, e := puppets(3)
+			ps, e := newStubEngine(3)
 			a := acquire(t.Context(), e, request(t, "a"))
 			for i, v := range tt.votes {
 				ps[i].answer(0, v)
@@ -178,13 +178,13 @@ func TestALostRoundIsDecidedWhenItsReasonIsCertain(t *testing.T) {
 			if !a.done || a.res.Won() || a.claim != nil || a.after != tt.after || a.res.Unreachable() != tt.unreachable {
 				t.Errorf("%s: %+v", tt.name, a)
 			}
-			finish(ps, e)
+			replyAndDrain(ps, e)
 		})
 	}
 }
 
-// finish lets every puppet answer what is still open, so that nothing is repeated.
-func finish(ps []*puppet, e *quorum.Engine) {
+// replyAndDrain lets every puppet answer what is still open, so that nothing is repeated.
+func replyAndDrain(ps []*stubNode, e *quorum.Engine) {
 	for _, p := range ps {
 		p.mu.Lock()
 		p.hold, p.reply = false, func(*node.Op) node.Vote { return missing() }
@@ -203,7 +203,7 @@ func finish(ps []*puppet, e *quorum.Engine) {
 // A lost round is withdrawn only where it has left something, or may have.
 func TestALostRoundIsWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(7)
+		ps, e := newStubEngine(7)
 		ps[6].hold = true
 		a := acquire(t.Context(), e, request(t, "a"))
 		ps[0].answer(0, granted(7))
@@ -230,15 +230,15 @@ func TestALostRoundIsWithdrawn(t *testing.T) {
 				t.Errorf("node %d: release %+v, want a mark of %v: only what was sent in vain can arrive late", i, op, want)
 			}
 		}
-		finish(ps, e)
+		replyAndDrain(ps, e)
 	})
 }
 
 func TestAWithdrawalIsRepeatedUntilItIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		var up atomic.Bool
-		ps[0].reply = outOfReach(&up)
+		ps[0].reply = downAfterAcquire(&up)
 		acquire(t.Context(), e, request(t, "a"))
 		time.Sleep(3 * time.Second)
 		if n := len(ps[0].asked()); n < 10 {
@@ -261,7 +261,7 @@ func TestAWithdrawalIsRepeatedUntilItIsAnswered(t *testing.T) {
 // What a node has refused cannot come late. So when the TTL is over, there is nothing left to withdraw.
 func TestAWithdrawalOfWhatWasAnsweredEndsWithTheTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		ps[0].reply = func(op *node.Op) node.Vote {
 			if op.Kind == node.Acquire {
 				return node.Failed(errors.New("MISCONF"), false)
@@ -283,7 +283,7 @@ func TestAWithdrawalOfWhatWasAnsweredEndsWithTheTTL(t *testing.T) {
 // TTL, unless the client takes it back.
 func TestAWithdrawalOfWhatIsInDoubtOutlivesTheTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
 		acquire(t.Context(), e, request(t, "a"))
 		time.Sleep(time.Minute)
@@ -304,14 +304,14 @@ func TestAWithdrawalOfWhatIsInDoubtOutlivesTheTTL(t *testing.T) {
 // until the TTL is over.
 func TestNothingIsOwedThatHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
-		if n := owes(t, ps[0], e, 1000, time.Second); n < 990 {
+		if n := countPendingReleases(t, ps[0], e, 1000, time.Second); n < 990 {
 			t.Errorf("it owes %d of 1000 before they have expired", n)
 		}
-		ps, e = puppets(1)
+		ps, e = newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
-		if n := owes(t, ps[0], e, 1000, 11*time.Second); n > 0 {
+		if n := countPendingReleases(t, ps[0], e, 1000, 11*time.Second); n > 0 {
 			t.Errorf("it owes %d that have expired", n)
 		}
 	})
@@ -320,17 +320,17 @@ func TestNothingIsOwedThatHasExpired(t *testing.T) {
 // Calls in doubt do not expire. So there is a limit for a node that never answers.
 func TestWhatANodeOwesIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
-		if n := owes(t, ps[0], e, 51_000, time.Second); n != 50_000 {
+		if n := countPendingReleases(t, ps[0], e, 51_000, time.Second); n != 50_000 {
 			t.Errorf("it owes %d", n)
 		}
 	})
 }
 
-// owes returns how many withdrawals are remembered for the node, some time after this many acquires. Drain repeats each
+// countPendingReleases returns how many withdrawals are remembered for the node, some time after this many acquires. Drain repeats each
 // of them twice, as they fail.
-func owes(t *testing.T, p *puppet, e *quorum.Engine, acquires int, after time.Duration) int {
+func countPendingReleases(t *testing.T, p *stubNode, e *quorum.Engine, acquires int, after time.Duration) int {
 	t.Helper()
 	req := request(t, "a")
 	for range acquires {
@@ -346,7 +346,7 @@ func owes(t *testing.T, p *puppet, e *quorum.Engine, acquires int, after time.Du
 // Drain does not wait long for a node that does not answer.
 func TestDrainRepeatsAWithdrawalOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
 		for _, holder := range []string{"a", "b", "c"} {
 			acquire(t.Context(), e, request(t, holder))
@@ -362,9 +362,9 @@ func TestDrainRepeatsAWithdrawalOnce(t *testing.T) {
 // However many withdrawals are left, the node gets one at a time until it answers, and then all.
 func TestANodeThatGivesNoAnswerIsAskedForOneWithdrawalAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		var up atomic.Bool
-		ps[0].reply = outOfReach(&up)
+		ps[0].reply = downAfterAcquire(&up)
 		const owed = 3000
 		for i := range owed {
 			acquire(t.Context(), e, request(t, fmt.Sprint(i)))
@@ -394,7 +394,7 @@ func TestWaitersJoinAndLeaveACrowdAtATime(t *testing.T) {
 		node.Dequeue: (*quorum.Engine).Dequeue,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ps, e := puppets(1)
+			ps, e := newStubEngine(1)
 			req := request(t, "a")
 			req.Ticket, req.Timeout = &node.Ticket{Waiter: "a"}, time.Hour
 			for range waiters {
@@ -419,7 +419,7 @@ func TestWaitersJoinAndLeaveACrowdAtATime(t *testing.T) {
 // Drain waits for the removals of tickets that have begun, but not for the crowd behind them.
 func TestDrainLeavesACrowdOfTickets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(1)
+		ps, e := newStubEngine(1)
 		req := request(t, "a")
 		req.Ticket = &node.Ticket{Waiter: "a"}
 		for range 2000 {
@@ -462,7 +462,7 @@ func TestWhatSettlesAWithdrawal(t *testing.T) {
 		{"under way, then in doubt, but had come", nil, lost, []node.Vote{granted(0)}, []bool{false}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ps, e := puppets(1)
+			ps, e := newStubEngine(1)
 			ctx, cancel := context.WithCancel(t.Context())
 			a := acquire(ctx, e, request(t, "a"))
 			if tt.acquire != nil {
@@ -518,8 +518,8 @@ func TestALeaseThatIsUsedUpWhileItIsAcquiredIsNone(t *testing.T) {
 	})
 }
 
-// masters returns an engine over masters in memory.
-func masters(n int) (ms []*memnode.Node, e *quorum.Engine) {
+// newMemEngine returns an engine over newMemEngine in memory.
+func newMemEngine(n int) (ms []*memnode.Node, e *quorum.Engine) {
 	var nodes []node.Node
 	for i := range n {
 		m := memnode.New(fmt.Sprint(i), limit)
@@ -530,7 +530,7 @@ func masters(n int) (ms []*memnode.Node, e *quorum.Engine) {
 
 func TestOnlyNodesThatLostTheLeaseAreRepairedAndOnlyByAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ms, e := masters(3)
+		ms, e := newMemEngine(3)
 		claim, res := e.Acquire(t.Context(), request(t, "a"))
 		if !res.Won() {
 			t.Fatalf("%+v", res)

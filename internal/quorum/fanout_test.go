@@ -13,15 +13,15 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
-// served is a node whose goroutine answers, like that of a lane.
-type served chan *node.Call
+// chanNode is a node whose goroutine answers, like that of a lane.
+type chanNode chan *node.Call
 
-func (s served) Put(c *node.Call) { s <- c }
-func (s served) String() string   { return "served" }
+func (s chanNode) Put(c *node.Call) { s <- c }
+func (s chanNode) String() string   { return "served" }
 
-func (s served) Listen(string, func(string), func(error)) (stop func()) { return func() {} }
+func (s chanNode) Listen(string, func(string), func(error)) (stop func()) { return func() {} }
 
-func (s served) Serve(ctx context.Context) error {
+func (s chanNode) Serve(ctx context.Context) error {
 	for {
 		select {
 		case c := <-s:
@@ -47,7 +47,7 @@ func BenchmarkFanOut(b *testing.B) {
 	for _, n := range []int{3, 5} {
 		nodes := make([]node.Node, n)
 		for i := range nodes {
-			s := make(served, 1024)
+			s := make(chanNode, 1024)
 			nodetest.Serve(b, s)
 			nodes[i] = s
 		}
@@ -57,7 +57,7 @@ func BenchmarkFanOut(b *testing.B) {
 		b.Run("N="+name+"/counted by the node", func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if res := e.put(op, nil).wait(context.Background(), time.Minute); !res.Won() {
+				if res := e.startRound(op, nil).wait(context.Background(), time.Minute); !res.Won() {
 					b.Fatal(res)
 				}
 			}

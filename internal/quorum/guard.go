@@ -8,29 +8,29 @@ import (
 )
 
 const (
-	// span is how long a round may take for its votes to count together. A node that has forgotten locks is silent
+	// maxRoundSpan is how long a round may take for its votes to count together. A node that has forgotten locks is silent
 	// until they have ended, and the other nodes know when that is. But they do not know a lease whose round is still
-	// under way. So their answers count only after the node has been silent for span.
-	span = time.Second
+	// under way. So their answers count only after the node has been silent for maxRoundSpan.
+	maxRoundSpan = time.Second
 
-	// glance is the pause before the nodes are asked again what they remember. Each further pause is twice as long.
-	glance = 3 * time.Millisecond
+	// minCheckInterval is the pause before the nodes are asked again what they remember. Each further pause is twice as long.
+	minCheckInterval = 3 * time.Millisecond
 
-	// tries is how often a node is asked before a quarantine is resolved without it, or copying is abandoned.
-	tries = 3
+	// maxTries is how often a node is asked before a quarantine is resolved without it, or copying is abandoned.
+	maxTries = 3
 )
 
 // SetRestartGuard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
 // Recall waits for answers. Call SetRestartGuard before the first operation.
 func (e *Engine) SetRestartGuard(g *node.RestartGuard, limit time.Duration) {
-	e.guard, e.limit = g, limit
+	e.guard, e.checkTimeout = g, limit
 	g.OnUnresolved = func() { e.ResolveQuarantine() }
 }
 
 // AwaitQuarantine waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
 func (e *Engine) AwaitQuarantine(ctx context.Context, limit time.Duration) bool {
-	timer := e.timer(limit)
-	defer e.spare(timer)
+	timer := e.getTimer(limit)
+	defer e.putTimer(timer)
 	select {
 	case <-e.ResolveQuarantine():
 	case <-timer.C:
@@ -44,47 +44,47 @@ func (e *Engine) AwaitQuarantine(ctx context.Context, limit time.Duration) bool 
 func (e *Engine) ResolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.looking == nil && !e.closed {
-		e.looking = make(chan struct{})
-		e.busy++
+	if e.resolved == nil && !e.closed {
+		e.resolved = make(chan struct{})
+		e.inflight++
 		go func() {
 			defer e.EndOp()
-			e.recallAll()
+			e.resolveQuarantines()
 			e.mu.Lock()
 			defer e.mu.Unlock()
-			close(e.looking)
-			e.looking = nil
+			close(e.resolved)
+			e.resolved = nil
 		}()
 	}
-	return e.looking
+	return e.resolved
 }
 
-// recallAll asks the nodes what they remember, and tells the silent ones how long they must stay silent. It repeats
+// resolveQuarantines asks the nodes what they remember, and tells the silent ones how long they must stay silent. It repeats
 // this until all of them know. If a majority did not answer when it was told, it is told again, as new nodes are known
 // to be new only together.
 //
 // If another client whose clock is ahead noticed the silence, this one cannot know how long it has lasted. So the
 // silence begins again, but only after a second or so: the other client needs that time to tell all nodes.
-func (e *Engine) recallAll() {
+func (e *Engine) resolveQuarantines() {
 	told := make([]node.Op, len(e.nodes))
-	for pause, incomplete := glance, 0; ; {
+	for pause, incomplete := minCheckInterval, 0; ; {
 		start := e.clock.Now()
-		res, _ := e.survey(context.Background(), e.limit, func(i int) *node.Op {
-			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Expected: told[i].Expected, TTL: told[i].TTL, RestartQuarantine: pause == span}
+		res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, func(i int) *node.Op {
+			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Expected: told[i].Expected, TTL: told[i].TTL, RestartQuarantine: pause == maxRoundSpan}
 		})
 		states := newRestartStates(res.Votes, e.clock.Since(start))
 		incomplete++
 		if states.replies() == len(e.nodes) {
 			incomplete = 0
 		}
-		open, known, missed := e.prepareResolutions(told, states, incomplete >= tries)
+		open, known, missed := e.prepareResolutions(told, states, incomplete >= maxTries)
 		switch {
 		case open == 0 && missed < Size(len(e.nodes)):
 			return
 		case known == 0:
 			select {
 			case <-time.After(pause):
-				pause = min(2*pause, span)
+				pause = min(2*pause, maxRoundSpan)
 			case <-e.draining:
 				return
 			}
@@ -105,7 +105,7 @@ func (e *Engine) prepareResolutions(told []node.Op, states restartStates, retrie
 			continue
 		}
 		open++
-		if left, ok := states.quarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
+		if left, ok := states.remainingQuarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
 			told[i] = node.Op{Expected: m.Record, TTL: left}
 			known++
 		}

@@ -13,13 +13,13 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// busy is a node that is slow when it is told that it may vote. Just then the caller gives up.
-type busy struct {
+// slowResolveNode is a node that is slow when it is told that it may vote. Just then the caller gives up.
+type slowResolveNode struct {
 	*memnode.Node
 	giveUp func()
 }
 
-func (n busy) Put(c *node.Call) {
+func (n slowResolveNode) Put(c *node.Call) {
 	if c.Op.Expected == "" {
 		n.Node.Put(c)
 		return
@@ -31,7 +31,7 @@ func (n busy) Put(c *node.Call) {
 func TestACallerThatGivesUpLetsAllNewMastersIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
-		nodes := []node.Node{memnode.New("a", limit), busy{memnode.New("b", limit), giveUp}, busy{memnode.New("c", limit), giveUp}}
+		nodes := []node.Node{memnode.New("a", limit), slowResolveNode{memnode.New("b", limit), giveUp}, slowResolveNode{memnode.New("c", limit), giveUp}}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), limit)
 		if _, res := e.Acquire(ctx, request(t, "a")); !res.QuarantineEndsSoon() {

@@ -17,7 +17,7 @@ type overlap struct {
 
 // isSlow reports whether a round that began at start needs confirmation.
 func (e *Engine) isSlow(start drift.Instant) bool {
-	return e.guard.Enabled() && e.clock.Since(start) > span
+	return e.guard.Enabled() && e.clock.Since(start) > maxRoundSpan
 }
 
 // confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.
@@ -25,17 +25,17 @@ func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Res
 	var grants overlap
 	for r, began := acquired, start; res.Won() && !grants.confirmedBy(c, r, began); {
 		r, began = c.engine.newRound(), c.engine.clock.Now()
-		op := c.op(node.Verify, 0)
+		op := c.newOp(node.Verify, 0)
 		for i, n := range c.engine.nodes {
 			if c.mayConfirm(&acquired.calls[i]) {
-				r.ask(n, i, op, r)
+				r.send(n, i, op, r)
 			} else {
 				r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Unsent})
-				r.count(node.Refused)
+				r.countVote(node.Refused)
 			}
 		}
 		res = r.wait(ctx, c.req.Timeout)
-		r.drop()
+		r.dropQueued()
 	}
 	if !res.Won() {
 		return res
@@ -47,7 +47,7 @@ func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Res
 // final slot of a semaphore can only have it from an outdated file, and may have granted it to a rival since (I2).
 func (c *Claim) mayConfirm(acquire *node.Call) bool {
 	v, _ := acquire.Vote()
-	return c.primitive != node.Semaphore || c.believe(acquire, v) == node.Granted && v.Slot == c.slot
+	return c.primitive != node.Semaphore || c.effectiveVerdict(acquire, v) == node.Granted && v.Slot == c.slot
 }
 
 // confirmedBy reports whether no further round is needed after r, which began at start and was won.
@@ -63,7 +63,7 @@ func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
 	twice := make([]bool, len(r.calls))
 	for i := range r.calls {
 		if v, _ := r.calls[i].Vote(); v.Verdict == node.Granted {
-			setter := c.traces[i].call
+			setter := c.states[i].last
 			twice[i], o.granted[i] = o.granted[i] == setter, setter
 		}
 	}

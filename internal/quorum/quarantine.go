@@ -25,30 +25,30 @@ func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
 	return s
 }
 
-// quarantine returns how much longer node i, whose quarantine is unresolved, must not vote. It returns false if that
+// remainingQuarantine returns how much longer node i, whose remainingQuarantine is unresolved, must not vote. It returns false if that
 // cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
-func (s restartStates) quarantine(i int, retried bool) (left time.Duration, ok bool) {
+func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Duration, ok bool) {
 	if s.allNew() {
 		return 0, true
 	}
 	n, m := len(s.nodes), s.nodes[i]
-	if m.Age < s.took+span { // the others may not have seen a round that was in flight
+	if m.Age < s.took+maxRoundSpan { // the others may not have seen a round that was in flight
 		return 0, false
 	}
 	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
-	witnesses, left := s.witnesses()
+	witnesses, left := s.informedNodes()
 	enough := witnesses >= min(Size(n), n-1)
 	_, maxTTL := m.Record.Quarantine()
 	switch {
-	case enough && m.Behind <= span: // a clock that is behind expires locks early once it is corrected
+	case enough && m.Behind <= maxRoundSpan: // a clock that is behind expires locks early once it is corrected
 	case m.Age <= maxTTL:
 		return 0, false
 	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
 		return 0, false
-	case m.Behind > span: // the clocks disagree, so Ago may be too large
-		left = max(left, s.outlasting(m.Age))
+	case m.Behind > maxRoundSpan: // the clocks disagree, so Ago may be too large
+		left = max(left, s.remainingLifetime(m.Age))
 	default:
-		left = s.outlasting(m.Age)
+		left = s.remainingLifetime(m.Age)
 	}
 	return max(left, minQuarantine-m.Age), true
 }
@@ -67,8 +67,8 @@ func (s restartStates) replies() (n int) {
 	return n
 }
 
-// witnesses returns how many nodes know when their locks end, and the time until the last one does.
-func (s restartStates) witnesses() (n int, left time.Duration) {
+// informedNodes returns how many nodes know when their locks end, and the time until the last one does.
+func (s restartStates) informedNodes() (n int, left time.Duration) {
 	for _, m := range s.nodes {
 		if m != nil && !m.Record.Unresolved() {
 			n, left = n+1, max(left, m.Remaining)
@@ -77,9 +77,9 @@ func (s restartStates) witnesses() (n int, left time.Duration) {
 	return n, left
 }
 
-// outlasting returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
+// remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
 // clients whose WithMaxTTL exceeds the one that has been waited out.
-func (s restartStates) outlasting(age time.Duration) (left time.Duration) {
+func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration) {
 	for _, m := range s.nodes {
 		switch {
 		case m == nil:

@@ -20,13 +20,13 @@ type round struct {
 	acquire *node.Op      // nil unless the round is an acquire
 	args    node.ArgCache // of an acquire or release
 
-	mu       sync.Mutex
-	tally    Tally
-	entire   bool          // it is decided only when all nodes have answered
-	decided  chan struct{} // closed when votes no longer count
-	missing  error         // the error of nodes that have not answered
-	used     time.Duration // how much of the limit had passed before anybody waited
-	lastVote time.Time     // when the last usable vote arrived; only kept after a refusal
+	mu         sync.Mutex
+	tally      Tally
+	awaitAll   bool          // it is decided only when all nodes have answered
+	decided    chan struct{} // closed when votes no longer count
+	noReplyErr error         // the error of nodes that have not answered
+	elapsed    time.Duration // how much of the limit had passed before anybody waited
+	lastVote   time.Time     // when the last usable vote arrived; only kept after a refusal
 }
 
 // ErrNotAwaited is the error of a node that had not answered when the round was decided.
@@ -37,36 +37,36 @@ func (e *Engine) newRound() *round { return new(e.makeRound()) }
 // makeRound is newRound for a round that is part of a larger allocation.
 func (e *Engine) makeRound() round {
 	n := len(e.nodes)
-	return round{engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), missing: ErrNotAwaited}
+	return round{engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), noReplyErr: ErrNotAwaited}
 }
 
-// ask sends op to node i. The answer goes to the receiver to.
-func (r *round) ask(n node.Node, i int, op *node.Op, to node.Receiver) {
+// send sends op to node i. The answer goes to the receiver to.
+func (r *round) send(n node.Node, i int, op *node.Op, to node.Receiver) {
 	r.calls[i].Op, r.calls[i].Node, r.calls[i].To = op, i, to
 	n.Put(&r.calls[i])
 }
 
-// skip counts node i as granted without asking it, as there is nothing to do.
-func (r *round) skip(i int) {
+// presetGranted counts node i as granted without asking it, as there is nothing to do.
+func (r *round) presetGranted(i int) {
 	r.calls[i].Preset(node.Vote{Verdict: node.Granted})
-	r.count(node.Granted)
+	r.countVote(node.Granted)
 }
 
-// absent counts node i as one that has nothing to give back, without asking it.
-func (r *round) absent(i int) {
+// presetAbsent counts node i as one that has nothing to give back, without asking it.
+func (r *round) presetAbsent(i int) {
 	r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Unsent})
 	r.countAbsent()
 }
 
-// drop takes back the calls that were not sent yet.
-func (r *round) drop() {
+// dropQueued takes back the calls that were not sent yet.
+func (r *round) dropQueued() {
 	for i := range r.calls {
 		r.calls[i].Drop()
 	}
 }
 
-// over reports whether the round is decided.
-func (r *round) over() bool {
+// isDecided reports whether the round is decided.
+func (r *round) isDecided() bool {
 	select {
 	case <-r.decided:
 		return true
@@ -75,8 +75,8 @@ func (r *round) over() bool {
 	}
 }
 
-// won reports whether the round is won, even if it took too long.
-func (r *round) won() bool {
+// isWon reports whether the round is isWon, even if it took too long.
+func (r *round) isWon() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.tally.Outcome() == Won
@@ -84,19 +84,19 @@ func (r *round) won() bool {
 
 // Reply counts the answer of one node. The node calls it.
 func (r *round) Reply(c *node.Call) {
-	r.count(r.engine.answer(c).Verdict)
+	r.countVote(r.engine.observeReply(c).Verdict)
 }
 
-// count adds the vote of a node. Each node votes once.
-func (r *round) count(v node.Verdict) { r.add(func(t *Tally) { t.Add(v) }) }
+// countVote adds the vote of a node. Each node votes once.
+func (r *round) countVote(v node.Verdict) { r.updateTally(func(t *Tally) { t.Add(v) }) }
 
 // countAbsent adds the vote of a node that has nothing to give back.
-func (r *round) countAbsent() { r.add((*Tally).AddAbsent) }
+func (r *round) countAbsent() { r.updateTally((*Tally).AddAbsent) }
 
-func (r *round) add(vote func(t *Tally)) {
+func (r *round) updateTally(vote func(t *Tally)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.over() {
+	if r.isDecided() {
 		return
 	}
 	unknown := r.tally.unknown
@@ -105,36 +105,36 @@ func (r *round) add(vote func(t *Tally)) {
 		r.lastVote = time.Now()
 	}
 	switch {
-	case r.tally.open() == 0, !r.entire && r.tally.Settled() && !r.lacksEvidence():
+	case r.tally.outstanding() == 0, !r.awaitAll && r.tally.Settled() && !r.lacksEvidence():
 		close(r.decided)
 	case r.isStalled():
-		r.settleLocked(errUnresponsive)
+		r.forceDecisionLocked(errUnresponsive)
 	}
 }
 
-// connecting is how many times longer a round waits if a connection has to be made. This takes several steps, and each
+// connectTimeoutFactor is how many times longer a round waits if a connection has to be made. This takes several steps, and each
 // may take the full limit.
-const connecting = 4
+const connectTimeoutFactor = 4
 
 // wait returns when the round is decided, when limit has passed, or when ctx ends. If a connection has to be made, it
 // waits a few times longer than limit. Nodes that have not answered by then count as unknown.
 func (r *round) wait(ctx context.Context, limit time.Duration) Result {
-	if r.over() {
+	if r.isDecided() {
 		return r.result() // no timer needed
 	}
-	timer := r.engine.timer(limit - r.used)
-	defer r.engine.spare(timer)
-	if r.pause(ctx, timer) && r.isConnecting() {
-		timer.Reset(connecting*limit - max(limit, r.used))
-		r.pause(ctx, timer)
+	timer := r.engine.getTimer(limit - r.elapsed)
+	defer r.engine.putTimer(timer)
+	if r.awaitDecision(ctx, timer) && r.isConnecting() {
+		timer.Reset(connectTimeoutFactor*limit - max(limit, r.elapsed))
+		r.awaitDecision(ctx, timer)
 	}
 	switch {
-	case r.over():
+	case r.isDecided():
 	case ctx.Err() == nil:
 		r.markUnresponsive()
-		r.settle(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", limit))
+		r.forceDecision(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", limit))
 	default:
-		r.settle(errors.New("no answer before the call ended"))
+		r.forceDecision(errors.New("no answer before the call ended"))
 		res := r.result()
 		res.Interrupted = res.Outcome() != Won
 		return res
@@ -142,8 +142,8 @@ func (r *round) wait(ctx context.Context, limit time.Duration) Result {
 	return r.result()
 }
 
-// pause waits until the round is decided, the timer fires, or ctx ends. It reports whether the timer fired.
-func (r *round) pause(ctx context.Context, timer *time.Timer) (timeUp bool) {
+// awaitDecision waits until the round is decided, the timer fires, or ctx ends. It reports whether the timer fired.
+func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timeUp bool) {
 	select {
 	case <-r.decided:
 	case <-ctx.Done():
@@ -172,20 +172,20 @@ func (r *round) markUnresponsive() {
 	}
 }
 
-// settle counts all nodes that have not answered as unknown, and notes why.
-func (r *round) settle(why error) {
+// forceDecision counts all nodes that have not answered as unknown, and notes why.
+func (r *round) forceDecision(why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.over() {
-		r.settleLocked(why)
+	if !r.isDecided() {
+		r.forceDecisionLocked(why)
 	}
 }
 
-func (r *round) settleLocked(why error) {
-	for r.tally.open() > 0 {
+func (r *round) forceDecisionLocked(why error) {
+	for r.tally.outstanding() > 0 {
 		r.tally.Add(node.Unknown)
 	}
-	r.missing = why
+	r.noReplyErr = why
 	close(r.decided)
 }
 
@@ -219,7 +219,7 @@ func (r Result) Won() bool { return r.Outcome() == Won && !r.Late }
 
 func (r *round) result() Result {
 	r.mu.Lock()
-	res, missing := Result{Tally: r.tally, calls: r.calls}, r.missing
+	res, missing := Result{Tally: r.tally, calls: r.calls}, r.noReplyErr
 	if !r.lastVote.IsZero() {
 		res.stalled = time.Since(r.lastVote)
 	}

@@ -15,15 +15,15 @@ var errUnresponsive = errors.New("not awaited, as it did not answer its last req
 // fail too.
 func Taken(votes []node.Vote) bool {
 	for _, v := range votes {
-		if v.Verdict == node.Refused && support(votes, v.Holder) >= Size(len(votes)) {
+		if v.Verdict == node.Refused && countSupport(votes, v.Holder) >= Size(len(votes)) {
 			return true
 		}
 	}
 	return false
 }
 
-// support counts the votes that are consistent with holder having the lock.
-func support(votes []node.Vote, holder string) (n int) {
+// countSupport counts the votes that are consistent with holder having the lock.
+func countSupport(votes []node.Vote, holder string) (n int) {
 	holder, minHold := strings.CutPrefix(holder, node.ReleasedPrefix)
 	for _, v := range votes {
 		switch {
@@ -64,5 +64,5 @@ func (r *round) isStalled() bool {
 			unresponsive++
 		}
 	}
-	return unresponsive == r.tally.open()
+	return unresponsive == r.tally.outstanding()
 }

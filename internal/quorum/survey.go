@@ -13,21 +13,21 @@ import (
 // quorum on stale connections is repeated once.
 func (e *Engine) Broadcast(ctx context.Context, op *node.Op, limit time.Duration) (votes []node.Vote, took []time.Duration) {
 	same := func(int) *node.Op { return op }
-	res, took := e.survey(ctx, limit, same)
+	res, took := e.broadcastOnce(ctx, limit, same)
 	if e.Reconnect(res) {
-		if again, tookAgain := e.survey(ctx, limit, same); !again.Interrupted {
+		if again, tookAgain := e.broadcastOnce(ctx, limit, same); !again.Interrupted {
 			res, took = again, tookAgain
 		}
 	}
 	return res.Votes, took
 }
 
-// survey is one round of Survey, with an operation for each node. The result always has the votes.
-func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
-	s := &survey{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
-	s.entire = true
+// broadcastOnce is one round of Survey, with an operation for each node. The result always has the votes.
+func (e *Engine) broadcastOnce(ctx context.Context, limit time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
+	s := &timedRound{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
+	s.awaitAll = true
 	for i, n := range e.nodes {
-		s.ask(n, i, op(i), s)
+		s.send(n, i, op(i), s)
 	}
 	res = s.collectVotes(ctx, limit)
 	took = make([]time.Duration, len(e.nodes))
@@ -40,22 +40,22 @@ func (e *Engine) survey(ctx context.Context, limit time.Duration, op func(i int)
 // collectVotes waits for the round and drops its unsent calls. The result has the votes even if the round was won.
 func (r *round) collectVotes(ctx context.Context, timeout time.Duration) Result {
 	res := r.wait(ctx, timeout)
-	r.drop()
+	r.dropQueued()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	res.Votes = r.votes(r.missing)
+	res.Votes = r.votes(r.noReplyErr)
 	return res
 }
 
-// survey is a round that also measures how long each node takes.
-type survey struct {
+// timedRound is a round that also measures how long each node takes.
+type timedRound struct {
 	*round
 	start time.Time
 	took  []atomic.Int64 // by node
 }
 
 // Reply notes how long the node took.
-func (s *survey) Reply(c *node.Call) {
+func (s *timedRound) Reply(c *node.Call) {
 	s.took[c.Node].Store(int64(time.Since(s.start)))
 	s.round.Reply(c)
 }

@@ -50,23 +50,23 @@ func (s *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vo
 
 func (s *Broadcaster) runRound(ctx context.Context, op *node.Op) Result {
 	r := s.engine.newRound()
-	r.entire = true
+	r.awaitAll = true
 	for i, n := range s.engine.nodes {
 		if err := s.skipped[i]; err != nil {
 			r.calls[i].Preset(node.Failed(err, true)) // counts as a reply, so that it causes no reconnect
-			r.count(node.Unknown)
+			r.countVote(node.Unknown)
 		} else {
-			r.ask(n, i, op, unwatchedRound{r})
+			r.send(n, i, op, unobservedRound{r})
 		}
 	}
 	return r.collectVotes(ctx, s.timeout)
 }
 
-// unwatchedRound is a round whose replies are not reported to the engine.
-type unwatchedRound struct{ *round }
+// unobservedRound is a round whose replies are not reported to the engine.
+type unobservedRound struct{ *round }
 
 // Reply counts the vote of one node.
-func (r unwatchedRound) Reply(c *node.Call) {
+func (r unobservedRound) Reply(c *node.Call) {
 	v, _ := c.Vote()
-	r.count(v.Verdict)
+	r.countVote(v.Verdict)
 }

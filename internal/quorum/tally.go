@@ -62,7 +62,7 @@ func (t Tally) Outcome() Outcome {
 	switch {
 	case t.granted+t.absent >= q && t.granted+t.unknown >= q:
 		return Won
-	case t.granted+t.absent+t.open() < q, t.Refuted():
+	case t.granted+t.absent+t.outstanding() < q, t.Refuted():
 		return Lost
 	default:
 		return Pending
@@ -81,20 +81,20 @@ func (t Tally) Refuted() bool { return t.beyondMinority(t.refused + t.absent) }
 // is clear whether it is Unreachable, Refuted or neither.
 func (t Tally) Settled() bool {
 	switch {
-	case t.Outcome() == Won, t.Unreachable(), t.Refuted(), t.open() == 0:
+	case t.Outcome() == Won, t.Unreachable(), t.Refuted(), t.outstanding() == 0:
 		return true
 	case t.Outcome() == Pending:
 		return false
 	default:
-		return !t.beyondMinority(t.unknown+t.open()) && !t.beyondMinority(t.refused+t.absent+t.open())
+		return !t.beyondMinority(t.unknown+t.outstanding()) && !t.beyondMinority(t.refused+t.absent+t.outstanding())
 	}
 }
 
 // Granted returns the number of nodes that have granted.
 func (t Tally) Granted() int { return t.granted }
 
-// open returns the number of nodes that have not voted.
-func (t Tally) open() int { return t.n - t.granted - t.refused - t.unknown - t.absent }
+// outstanding returns the number of nodes that have not voted.
+func (t Tally) outstanding() int { return t.n - t.granted - t.refused - t.unknown - t.absent }
 
 // beyondMinority reports whether a round cannot be won without this many nodes.
 func (t Tally) beyondMinority(count int) bool { return count > t.n-Size(t.n) }

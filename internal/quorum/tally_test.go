@@ -11,8 +11,8 @@ import (
 // absent marks a node that has nothing to give back and is not asked.
 const absent = node.Verdict(9)
 
-// twin judges a round in the simplest way: it tries all votes that can still come.
-type twin struct{ votes []node.Verdict } // of the nodes that have voted
+// referenceTally judges a round in the simplest way: it tries all votes that can still come.
+type referenceTally struct{ votes []node.Verdict } // of the nodes that have voted
 
 func count(votes []node.Verdict, v node.Verdict) (n int) {
 	for _, vote := range votes {
@@ -23,14 +23,14 @@ func count(votes []node.Verdict, v node.Verdict) (n int) {
 	return n
 }
 
-type judgement struct {
+type decision struct {
 	outcome              quorum.Outcome
 	unreachable, refuted bool
 }
 
-func final(votes []node.Verdict) judgement {
+func final(votes []node.Verdict) decision {
 	minority := len(votes) - (len(votes)/2 + 1)
-	j := judgement{outcome: quorum.Lost}
+	j := decision{outcome: quorum.Lost}
 	j.unreachable = count(votes, node.Unknown) > minority
 	j.refuted = count(votes, node.Refused)+count(votes, absent) > minority
 	if count(votes, node.Granted)+count(votes, absent) > len(votes)/2 && !j.refuted {
@@ -40,13 +40,13 @@ func final(votes []node.Verdict) judgement {
 }
 
 // futures returns all results that the round can still have.
-func (w twin) futures(n int) map[judgement]bool {
+func (w referenceTally) futures(n int) map[decision]bool {
 	if len(w.votes) == n {
-		return map[judgement]bool{final(w.votes): true}
+		return map[decision]bool{final(w.votes): true}
 	}
-	all := map[judgement]bool{}
+	all := map[decision]bool{}
 	for _, v := range []node.Verdict{node.Unknown, node.Granted, node.Refused} {
-		for j := range (twin{append(slices.Clip(w.votes), v)}).futures(n) {
+		for j := range (referenceTally{append(slices.Clip(w.votes), v)}).futures(n) {
 			all[j] = true
 		}
 	}
@@ -63,7 +63,7 @@ func compare(t *testing.T, n int, votes []node.Verdict) {
 			tally.Add(v)
 		}
 	}
-	futures := twin{votes}.futures(n)
+	futures := referenceTally{votes}.futures(n)
 	outcomes, unreachable, refuted := map[quorum.Outcome]bool{}, map[bool]bool{}, map[bool]bool{}
 	for j := range futures {
 		outcomes[j.outcome], unreachable[j.unreachable], refuted[j.refuted] = true, true, true

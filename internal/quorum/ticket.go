@@ -10,12 +10,12 @@ import (
 // Enqueue stores the request's ticket, or its heartbeat, on every node. It returns the answers when a majority has
 // accepted it, or no longer can. Nodes that have not answered by then are unknown.
 func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
-	share, ok := e.lining.enter(ctx, &req)
+	share, ok := e.heartbeats.enter(ctx, &req)
 	if !ok {
-		return e.unasked()
+		return e.notAdmitted()
 	}
-	defer e.lining.leave(share)
-	r := e.put(&node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
+	defer e.heartbeats.leave(share)
+	r := e.startRound(&node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
 	res := r.wait(ctx, req.Timeout)
 	res.Votes = r.votes(ErrNotAwaited)
 	return res
@@ -29,7 +29,7 @@ const maxRenewals = 500
 func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() Result) {
 	var rounds []*round
 	for batch := range slices.Chunk(tickets, max(1, maxRenewals/len(req.Keys))) {
-		rounds = append(rounds, e.put(&node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}, nil))
+		rounds = append(rounds, e.startRound(&node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}, nil))
 	}
 	return func() (res Result) {
 		for _, r := range rounds {
@@ -50,21 +50,21 @@ func (e *Engine) Dequeue(req Request) {
 
 // DequeueAt removes the request's ticket from node i. It does not wait.
 func (e *Engine) DequeueAt(i int, req Request) {
-	e.leaveLine(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
+	e.sendDequeue(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
 }
 
-// leaveLine removes a ticket from node i as soon as there is room. It does not wait. A ticket that stays dies without
+// sendDequeue removes a ticket from node i as soon as there is room. It does not wait. A ticket that stays dies without
 // heartbeats. So Drain waits for removals that have begun, and not for the crowd behind them.
-func (e *Engine) leaveLine(i int, op *node.Op, ticket *node.Ticket) {
+func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {
 	op.Ticket = ticket
-	call := &node.Call{Op: op, Node: i, To: departure{e}}
-	e.add(1)
-	if e.exits[i].tryEnter() {
+	call := &node.Call{Op: op, Node: i, To: dequeueReceiver{e}}
+	e.addInflight(1)
+	if e.dequeues[i].tryEnter() {
 		e.nodes[i].Put(call)
 		return
 	}
 	go func() {
-		if e.exits[i].enter(context.Background()) {
+		if e.dequeues[i].enter(context.Background()) {
 			e.nodes[i].Put(call)
 		} else {
 			e.EndOp()
@@ -72,11 +72,11 @@ func (e *Engine) leaveLine(i int, op *node.Op, ticket *node.Ticket) {
 	}()
 }
 
-// departure receives the answer to the removal of a ticket.
-type departure struct{ engine *Engine }
+// dequeueReceiver receives the answer to the removal of a ticket.
+type dequeueReceiver struct{ engine *Engine }
 
 // Reply notes that the removal is over, whatever the answer.
-func (d departure) Reply(c *node.Call) {
-	d.engine.exits[c.Node].leave()
+func (d dequeueReceiver) Reply(c *node.Call) {
+	d.engine.dequeues[c.Node].leave()
 	d.engine.EndOp()
 }

@@ -15,9 +15,9 @@ const (
 	maxTokenSpread = 10 * time.Millisecond
 )
 
-// settleToken finds a token that a majority gives to this holder alone, and that is no lower than any number that the
+// agreeOnToken finds a token that a majority gives to this holder alone, and that is no lower than any number that the
 // acquire has drawn (I3). If a majority has drawn the highest number, that is the token. Otherwise it takes a raise.
-func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
+func (c *Claim) agreeOnToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
 	e := c.engine
 	token, agreed := highestNumber(acquired)
 	if HasMajority(agreed) {
@@ -27,7 +27,7 @@ func (c *Claim) settleToken(ctx context.Context, acquired *round, res Result, st
 	if c.primitive == node.Semaphore || c.primitive == node.Reader {
 		// Concurrent holders have drawn the adjacent numbers. Counters follow the clock in µs, so a part of the elapsed
 		// time spreads the tokens out without driving the counters ahead of it.
-		token, agreed = token+1+e.chance(1+min(e.clock.Since(start)/2, maxTokenSpread).Microseconds()), nil
+		token, agreed = token+1+e.rand(1+min(e.clock.Since(start)/2, maxTokenSpread).Microseconds()), nil
 	}
 	return c.raiseToken(ctx, token, agreed, start)
 }
@@ -37,17 +37,17 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	e := c.engine
 	for attempt := 1; ; attempt++ {
 		c.token = token
-		r := e.put(c.op(node.Raise, 0), agreed)
+		r := e.startRound(c.newOp(node.Raise, 0), agreed)
 		res := r.wait(ctx, c.req.Timeout)
 		if res.Won() {
 			return res
 		}
-		r.drop()
+		r.dropQueued()
 		counter, others := highestBid(res.Votes)
-		if counter == 0 || attempt == maxRaises || res.Interrupted || e.validity(c.req.TTL, start) <= 0 {
+		if counter == 0 || attempt == maxRaises || res.Interrupted || e.remainingValidity(c.req.TTL, start) <= 0 {
 			return res
 		}
-		token, agreed = counter+1+e.chance(8*int64(others+1)), nil
+		token, agreed = counter+1+e.rand(8*int64(others+1)), nil
 	}
 }
 

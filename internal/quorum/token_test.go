@@ -18,7 +18,7 @@ import (
 // The counter of A is high, those of B and C are low. First A and B grant the lock, then B and C.
 func TestATokenIsAboveEarlierOnesWhateverTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ms, e := masters(3)
+		ms, e := newMemEngine(3)
 		req := request(t, "far ahead")
 		high := time.Now().UnixMicro() + 3_600_000_000
 		for _, op := range []*node.Op{
@@ -46,7 +46,7 @@ func TestATokenIsAboveEarlierOnesWhateverTheQuorum(t *testing.T) {
 
 func TestATokenIsRaisedOnlyWhileTheLockIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(3)
+		ps, e := newStubEngine(3)
 		a := acquire(t.Context(), e, request(t, "a"))
 		ps[0].answer(0, granted(100))
 		ps[1].answer(0, granted(5))
@@ -67,7 +67,7 @@ func TestATokenIsRaisedOnlyWhileTheLockIsHeld(t *testing.T) {
 		if !a.done || a.res.Won() {
 			t.Errorf("the lock is gone on a majority: %+v", a)
 		}
-		finish(ps, e)
+		replyAndDrain(ps, e)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestATokenIsRaisedOnlyWhileTheLockIsHeld(t *testing.T) {
 // token.
 func TestATokenThatSomebodyElseReachedIsNotAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(3)
+		ps, e := newStubEngine(3)
 		a := acquire(t.Context(), e, request(t, "a"))
 		ps[0].answer(0, granted(100))
 		ps[1].answer(0, granted(5))
@@ -97,13 +97,13 @@ func TestATokenThatSomebodyElseReachedIsNotAccepted(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 		a.claim.ReleaseAsync(0)
-		finish(ps, e)
+		replyAndDrain(ps, e)
 	})
 }
 
 func TestATokenEndsWithTheCallerWhileItIsRaised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, e := puppets(3)
+		ps, e := newStubEngine(3)
 		ctx, cancel := context.WithCancel(t.Context())
 		a := acquire(ctx, e, request(t, "a"))
 		ps[0].answer(0, granted(100))
@@ -114,7 +114,7 @@ func TestATokenEndsWithTheCallerWhileItIsRaised(t *testing.T) {
 		if !a.done || !a.res.Interrupted || a.claim != nil {
 			t.Errorf("%+v", a)
 		}
-		finish(ps, e)
+		replyAndDrain(ps, e)
 	})
 }
 
@@ -130,10 +130,12 @@ func TestTokensOverRandomSchedules(t *testing.T) {
 	}
 }
 
-type offClock time.Duration
+type skewedClock time.Duration
 
-func (o offClock) Now() drift.Instant { return drift.Instant{Wall: time.Now().Add(time.Duration(o))} }
-func (o offClock) Since(i drift.Instant) time.Duration {
+func (o skewedClock) Now() drift.Instant {
+	return drift.Instant{Wall: time.Now().Add(time.Duration(o))}
+}
+func (o skewedClock) Since(i drift.Instant) time.Duration {
 	return time.Now().Add(time.Duration(o)).Sub(i.Wall)
 }
 
@@ -155,7 +157,7 @@ func runSchedule(t *testing.T, seed uint64) {
 	done := make(chan struct{})
 	for client := range running {
 		mine := rand.New(rand.NewPCG(seed, uint64(client)))
-		e := quorum.New(nodes, offClock(mine.Int64N(int64(4*time.Hour))-int64(2*time.Hour)), rand.Int64N, 0.01)
+		e := quorum.New(nodes, skewedClock(mine.Int64N(int64(4*time.Hour))-int64(2*time.Hour)), rand.Int64N, 0.01)
 		go func() {
 			defer func() { done <- struct{}{} }()
 			for try := range 12 {

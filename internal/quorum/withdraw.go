@@ -12,63 +12,63 @@ import (
 // a majority did not have the claim before. If a node does not answer, the release is repeated in the background for as
 // long as the claim can exist there. When ctx ends, only the waiting ends.
 func (c *Claim) Release(ctx context.Context, rest time.Duration) Result {
-	if c.engine.going.enter(ctx) { // otherwise it is sent all the same
-		defer c.engine.going.leave()
+	if c.engine.releases.enter(ctx) { // otherwise it is sent all the same
+		defer c.engine.releases.leave()
 	}
-	return c.retract(rest).wait(ctx, c.req.Timeout)
+	return c.sendRelease(rest).wait(ctx, c.req.Timeout)
 }
 
 // ReleaseAsync gives the claim back like Release, but does not wait.
-func (c *Claim) ReleaseAsync(rest time.Duration) { c.retract(rest) }
+func (c *Claim) ReleaseAsync(rest time.Duration) { c.sendRelease(rest) }
 
-// retract sends a release to every node where the claim has left something or still may. The others were never asked or
+// sendRelease sends a release to every node where the claim has left something or still may. The others were never asked or
 // have refused, so they have nothing to give back, except for the copy of a long lock.
-func (c *Claim) retract(rest time.Duration) *round {
+func (c *Claim) sendRelease(rest time.Duration) *round {
 	r := c.engine.newRound()
 	c.mu.Lock()
-	c.gone = true
+	c.released = true
 	c.mu.Unlock()
 	asked := 0
-	for i := range c.traces {
-		if c.traces[i].empty() {
-			r.absent(i)
+	for i := range c.states {
+		if c.states[i].dropQueued() {
+			r.presetAbsent(i)
 			if t := c.req.Ticket; c.held && t != nil && !t.New { // the acquire was not sent, so it did not remove the ticket
-				c.engine.leaveLine(i, c.op(node.Dequeue, 0), t)
+				c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), t)
 			}
 		} else {
 			asked++
 		}
 	}
 	now := time.Now()
-	plain := c.plainRelease(rest)
+	plain := c.baseReleaseOp(rest)
 	everywhere := plain.Long && asked > 0
 	if everywhere {
-		asked = len(c.traces)
+		asked = len(c.states)
 	}
-	c.engine.add(asked)
+	c.engine.addInflight(asked)
 	if !c.held && c.req.Ticket != nil { // the waiter goes on waiting, but the nodes that granted have removed its ticket
 		ticket := *c.req.Ticket
 		ticket.New = false
 		plain.Ticket = &ticket
 	}
 	plain.Cache = &r.args
-	withdrawals := make([]withdrawal, len(c.traces))
-	for i := range c.traces {
+	withdrawals := make([]nodeRelease, len(c.states))
+	for i := range c.states {
 		w := &withdrawals[i]
-		*w = withdrawal{claim: c, node: i, began: now, free: now.Add(rest), until: now.Add(c.longest)}
+		*w = nodeRelease{claim: c, node: i, began: now, holdUntil: now.Add(rest), expiresAt: now.Add(c.longestTTL)}
 		if _, skipped := r.calls[i].Vote(); !skipped {
 			w.round = r
-			r.ask(c.engine.nodes[i], i, c.releaseOp(i, plain), w)
+			r.send(c.engine.nodes[i], i, c.releaseOp(i, plain), w)
 		} else if everywhere {
-			w.again()
+			w.resend()
 		}
 	}
 	return r
 }
 
-// plainRelease returns the release for nodes where no call is in doubt.
-func (c *Claim) plainRelease(rest time.Duration) *node.Op {
-	op := c.op(node.Release, 0)
+// baseReleaseOp returns the release for nodes where no call is in doubt.
+func (c *Claim) baseReleaseOp(rest time.Duration) *node.Op {
+	op := c.newOp(node.Release, 0)
 	op.MinHold, op.Rollback = rest, !c.held
 	op.Long = op.Long || rest > 0 && op.Guard.IsLong(c.req.MinHold)
 	return op
@@ -78,33 +78,33 @@ func (c *Claim) plainRelease(rest time.Duration) *node.Op {
 // But if this is the only such call, and the release finds its lock, the call has arrived and there is no need for the
 // mark.
 func (c *Claim) releaseOp(i int, plain *node.Op) *node.Op {
-	doubts, setters := c.traces[i].count()
+	doubts, setters := c.states[i].countSetters()
 	if doubts == 0 {
 		return plain
 	}
 	marked := *plain
-	marked.TombstoneTTL, marked.ForceTombstone, marked.Cache = c.longest, setters > 1, nil
+	marked.TombstoneTTL, marked.ForceTombstone, marked.Cache = c.longestTTL, setters > 1, nil
 	return &marked
 }
 
-// empty reports whether the node has nothing of the claim, and will get nothing later. It takes back calls that are
+// dropQueued reports whether the node has nothing of the claim, and will get nothing later. It takes back calls that are
 // still queued.
-func (t *trace) empty() bool {
-	for call := range t.all {
+func (t *nodeState) dropQueued() bool {
+	for call := range t.calls {
 		call.Drop()
 	}
-	_, setters := t.count()
+	_, setters := t.countSetters()
 	return setters == 0
 }
 
-// count returns how many calls got no answer and may still set the lock (doubts). It also returns how many have set it
+// countSetters returns how many calls got no answer and may still set the lock (doubts). It also returns how many have set it
 // or still may, with or without an answer (setters).
-func (t *trace) count() (doubts, setters int) {
-	doubts, setters = t.doubts, t.doubts
-	if t.set {
+func (t *nodeState) countSetters() (doubts, setters int) {
+	doubts, setters = t.inDoubt, t.inDoubt
+	if t.wasSet {
 		setters++
 	}
-	for call := range t.all {
+	for call := range t.calls {
 		switch call.Delivery() {
 		case node.InDoubt:
 			doubts++
@@ -121,83 +121,83 @@ func (t *trace) count() (doubts, setters int) {
 	return doubts, setters
 }
 
-// withdrawal is the release of a claim on one node, until the node has answered.
-type withdrawal struct {
-	claim *Claim
-	node  int
-	round *round    // counts the first answer; nil when the release is repeated
-	began time.Time // zero if it only removes a copy
-	free  time.Time // until then the locks stay, without the claim
-	until time.Time // then the claim has expired there
-	mute  bool      // the node has not answered the last release
-	last  bool      // the engine ends, so this is the last release
+// nodeRelease is the release of a claim on one node, until the node has answered.
+type nodeRelease struct {
+	claim      *Claim
+	node       int
+	round      *round    // counts the first answer; nil when the release is repeated
+	began      time.Time // zero if it only removes a copy
+	holdUntil  time.Time // until then the locks stay, without the claim
+	expiresAt  time.Time // then the claim has expired there
+	unanswered bool      // the node has not answered the last release
+	lastTry    bool      // the engine ends, so this is the last release
 }
 
 // Reply looks at the node's answer, and repeats the release if something may be left.
-func (w *withdrawal) Reply(c *node.Call) {
+func (w *nodeRelease) Reply(c *node.Call) {
 	e := w.claim.engine
-	v := e.answer(c)
-	debts := &e.debts[w.node]
-	settled := w.settled(c, v)
+	v := e.observeReply(c)
+	debts := &e.releaseRetries[w.node]
+	settled := w.isSettled(c, v)
 	if w.round != nil {
 		if v.Verdict == node.Refused && settled {
 			w.round.countAbsent()
 		} else {
-			w.round.count(v.Verdict)
+			w.round.countVote(v.Verdict)
 		}
 		w.round = nil
 	} else if v.Verdict != node.Unknown {
-		debts.answered()
+		debts.markResponsive()
 	}
-	w.mute = v.Delivery != node.Replied
-	if settled && c.Op.Long && !w.began.IsZero() && time.Since(w.began) > span {
+	w.unanswered = v.Delivery != node.Replied
+	if settled && c.Op.Long && !w.began.IsZero() && time.Since(w.began) > maxRoundSpan {
 		w.releaseCopies()
 	}
 	switch {
-	case settled, w.last && v.Verdict == node.Unknown, e.over():
+	case settled, w.lastTry && v.Verdict == node.Unknown, e.isClosed():
 		e.EndOp()
 	case v.Verdict != node.Unknown: // the node has answered, but now the acquire is in doubt: leave a mark
-		w.again()
+		w.resend()
 	case !debts.add(w):
-		w.last = true
-		time.AfterFunc(retryPause, w.again)
+		w.lastTry = true
+		time.AfterFunc(releaseRetryInterval, w.resend)
 	}
 }
 
 // releaseCopies repeats the release on all other nodes. While it was delayed, one of them may have restarted and copied
 // the long lock from this node.
-func (w *withdrawal) releaseCopies() {
-	for i := range w.claim.traces {
+func (w *nodeRelease) releaseCopies() {
+	for i := range w.claim.states {
 		if i != w.node {
-			w.claim.engine.add(1)
-			(&withdrawal{claim: w.claim, node: i, free: w.free, until: w.until}).again()
+			w.claim.engine.addInflight(1)
+			(&nodeRelease{claim: w.claim, node: i, holdUntil: w.holdUntil, expiresAt: w.expiresAt}).resend()
 		}
 	}
 }
 
-// settled reports whether nothing of the claim is left on the node, and nothing can still arrive. The node answers in
+// isSettled reports whether nothing of the claim is left on the node, and nothing can still arrive. The node answers in
 // order. So all calls before this release have their answers by now, or will never get one.
-func (w *withdrawal) settled(c *node.Call, v node.Vote) bool {
+func (w *nodeRelease) isSettled(c *node.Call, v node.Vote) bool {
 	if v.Verdict == node.Unknown {
 		return false
 	}
-	doubts, setters := w.claim.traces[w.node].count()
+	doubts, setters := w.claim.states[w.node].countSetters()
 	onlyOneCame := v.Verdict == node.Granted && setters == 1
 	return doubts == 0 || onlyOneCame || c.Op.TombstoneTTL > 0
 }
 
-// expired reports whether the claim has expired on the node. A frozen node may still execute a call when it wakes up,
+// isExpired reports whether the claim has isExpired on the node. A frozen node may still execute a call when it wakes up,
 // and then the lock stays for a full TTL. So a call in doubt does not expire until the node answers.
-func (w *withdrawal) expired(now time.Time) bool {
-	if now.Before(w.until) {
+func (w *nodeRelease) isExpired(now time.Time) bool {
+	if now.Before(w.expiresAt) {
 		return false
 	}
-	doubts, _ := w.claim.traces[w.node].count()
-	return doubts == 0 || !w.mute || w.claim.foreign
+	doubts, _ := w.claim.states[w.node].countSetters()
+	return doubts == 0 || !w.unanswered || w.claim.foreign
 }
 
-// again repeats the release.
-func (w *withdrawal) again() {
-	op := w.claim.releaseOp(w.node, w.claim.plainRelease(max(0, time.Until(w.free))))
+// resend repeats the release.
+func (w *nodeRelease) resend() {
+	op := w.claim.releaseOp(w.node, w.claim.baseReleaseOp(max(0, time.Until(w.holdUntil))))
 	w.claim.engine.nodes[w.node].Put(&node.Call{Op: op, Node: w.node, To: w})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 )
 
-func TestValidity(t *testing.T) {
+func TestValidity_DeductsElapsedAndDrift(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		ttl, elapsed time.Duration
@@ -29,7 +29,7 @@ func TestValidity(t *testing.T) {
 	}
 }
 
-func TestNothingIsLeftWhenTheLeaseIsUsedUp(t *testing.T) {
+func TestValidity_NoneAfterTTL(t *testing.T) {
 	property := func(ttl, over uint32, factor uint8) bool {
 		ttlD, elapsed := time.Duration(ttl), time.Duration(ttl)+time.Duration(over)
 		return drift.Validity(ttlD, elapsed, float64(factor)/512) <= 0
@@ -40,7 +40,7 @@ func TestNothingIsLeftWhenTheLeaseIsUsedUp(t *testing.T) {
 }
 
 // I4: the node's clock may be wrong by up to the drift factor. Still the holder stops before the node lets another in.
-func TestValidityEndsBeforeTheEarliestExpiryOnANode(t *testing.T) {
+func TestValidity_EndsBeforeNodeExpiry(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 100_000 {
 		ttl := 10*time.Millisecond + rand.N(time.Hour)
@@ -53,16 +53,5 @@ func TestValidityEndsBeforeTheEarliestExpiryOnANode(t *testing.T) {
 		if deadline := round + drift.Validity(ttl, round, factor); deadline >= expiry {
 			t.Fatalf("ttl %v, factor %v, sent %v, round %v: trusted until %v, but free on the node at %v", ttl, factor, sent, round, deadline, expiry)
 		}
-	}
-}
-
-func TestSystemClockCountsAtLeastRunningTime(t *testing.T) {
-	var clock drift.System
-	start, plain := clock.Now(), time.Now()
-	for time.Since(plain) < time.Millisecond {
-		continue
-	}
-	if d := clock.Since(start); d < time.Millisecond || d > time.Minute {
-		t.Errorf("Since = %v after a millisecond", d)
 	}
 }

@@ -7,4 +7,4 @@ import "time"
 type Rand func(n int64) int64
 
 // Below returns a random duration that is shorter than d.
-func (c Rand) Below(d time.Duration) time.Duration { return time.Duration(c(int64(d))) }
+func (r Rand) Below(d time.Duration) time.Duration { return time.Duration(r(int64(d))) }

@@ -90,10 +90,3 @@ func (c *Call) MarkReused() { c.reused.Store(true) }
 // MayBeStale reports whether the call got no reply and was marked by MarkReused. Such a failure does not show that the
 // node is down now.
 func (c *Call) MayBeStale() bool { return c.reused.Load() && c.Delivery() != Replied }
-
-// Reconnector is a Node whose calls can fail because of a stale connection.
-type Reconnector interface {
-	// Reconnect makes the next calls wait for a new connection, unless the current one turns out to work. It does not
-	// block.
-	Reconnect()
-}

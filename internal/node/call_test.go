@@ -20,7 +20,7 @@ func (c *counter) Reply(*node.Call) {
 }
 
 // If a call is dropped, nobody withdraws it. So it must not have been sent.
-func TestACallIsSentOrDroppedNeverBoth(t *testing.T) {
+func TestCall_SendExcludesDrop(t *testing.T) {
 	for range 2000 {
 		c := &node.Call{To: &counter{}}
 		var sent, dropped bool
@@ -34,7 +34,7 @@ func TestACallIsSentOrDroppedNeverBoth(t *testing.T) {
 	}
 }
 
-func TestTheFateOfACall(t *testing.T) {
+func TestCall_TracksDelivery(t *testing.T) {
 	to := &counter{}
 	for _, tt := range []struct {
 		name    string

@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-func TestKeys(t *testing.T) {
+func TestKeys_Layout(t *testing.T) {
 	for _, tt := range []struct{ prefix, name, lock, fence string }{
 		{"lock", "invoice:42", "lock:invoice:42", "{lock:invoice:42}:redlock:fence"},
 		{"lock", "{user}:7", "lock:{user}:7", "{user}:redlock:fence:lock:{user}:7"},
@@ -24,7 +24,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-func TestANameThatLooksLikeADerivedKeyIsRefused(t *testing.T) {
+func TestNewKeys_RejectsDerivedKey(t *testing.T) {
 	victim, err := node.NewKeys("", "a")
 	if err != nil {
 		t.Fatal(err)
@@ -76,16 +76,34 @@ func FuzzKeys(f *testing.F) {
 	})
 }
 
-func TestTheLabelOfAHolder(t *testing.T) {
-	const id = "0198c0de-0000-7000-8000-000000000000"
-	for _, tt := range []struct{ holder, want string }{
-		{node.Labeled(id, "web-3 (pid 7)"), "web-3 (pid 7)"},
-		{node.Labeled(id, ""), ""},
-		{"a2V5IG9mIHJlZHN5bmM=", ""},
-		{"a holder of somebody else's, which is longer", ""},
-	} {
-		if got := node.LabelOf(tt.holder); got != tt.want {
-			t.Errorf("%q has the label %q, want %q", tt.holder, got, tt.want)
+func FuzzParseKey_InvertsNewKeys(f *testing.F) {
+	for _, prefix := range []string{"", "lock", "{app}", "a}b"} {
+		for _, name := range []string{"a", "a:b:c", "{a}:b", "a}", "{", "{}:redlock:fence", "x{a}:redlock:rw:line", "\x00\xff"} {
+			f.Add(prefix, name)
 		}
 	}
+	f.Fuzz(func(t *testing.T, prefix, name string) {
+		m, err := node.NewKeys(prefix, name)
+		if err != nil {
+			t.Skip(err)
+		}
+		s, rw := m.For(node.Semaphore), m.For(node.Writer)
+		for p, keys := range map[node.Primitive][]string{
+			node.Mutex:     {m.Lock, m.Queue, m.Copies},
+			node.Semaphore: {s.Expiries, s.Queue, s.Copies},
+			node.Writer:    {rw.Readers, rw.Writer, rw.Queue, rw.Copies},
+		} {
+			for _, key := range keys {
+				ref, ok := node.ParseKey(prefix, key)
+				if !ok || ref != (node.LockRef{Name: name, Primitive: p}) || !strings.Contains(key, m.Lock) {
+					t.Errorf("ParseKey(%q, %q) = %v, %v; want the %v %q", prefix, key, ref, ok, p, name)
+				}
+			}
+		}
+		for _, key := range []string{m.Fence, m.Waiters, s.Issued, m.Tombstone("holder"), node.RecordKey(prefix)} {
+			if ref, ok := node.ParseKey(prefix, key); ok {
+				t.Errorf("ParseKey(%q, %q) = %v, want no lock", prefix, key, ref)
+			}
+		}
+	})
 }

@@ -148,11 +148,11 @@ func Unanswered(err error) Vote { return Vote{Err: err, Delivery: InDoubt} }
 
 // Abstention returns the vote of a node that has been silent for ago, and will be for left. isOpen means that nobody
 // has told it yet for how long. isNew means that the client that found it silent had never met any master.
-func Abstention(ago, left time.Duration, isOpen, isNew bool) Vote {
+func Abstention(age, remaining time.Duration, unresolved, isNew bool) Vote {
 	what := "it restarted or lost its data"
 	if isNew {
 		what = "it is new or lost its data"
 	}
-	err := fmt.Errorf("does not vote for another %v: %s, and may have forgotten who holds a lock (silent for %v so far)", left, what, ago)
-	return Vote{Reason: Quarantined, TTL: left, Unresolved: isOpen, VotesSoon: isNew || isOpen && left == 0, Err: err}
+	err := fmt.Errorf("does not vote for another %v: %s, and may have forgotten who holds a lock (silent for %v so far)", remaining, what, age)
+	return Vote{Reason: Quarantined, TTL: remaining, Unresolved: unresolved, VotesSoon: isNew || unresolved && remaining == 0, Err: err}
 }

@@ -120,20 +120,6 @@ func (a *acquisition) Reply(call *node.Call) {
 	}
 }
 
-// effectiveVerdict returns what an answer counts as. A granted slot does not count if an earlier acquire is in doubt on this
-// node. That one asked for another slot. It may still arrive, and would move the grant there (I2).
-func (c *Claim) effectiveVerdict(call *node.Call, v node.Vote) node.Verdict {
-	if c.req.Primitive != node.Semaphore || v.Verdict != node.Granted {
-		return v.Verdict
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if doubts, _ := c.states[call.Node].countSetters(); doubts > 0 {
-		return node.Unknown
-	}
-	return node.Granted
-}
-
 // markHeld marks the claim as held, and cleans up on the nodes that have answered.
 func (c *Claim) markHeld() {
 	c.mu.Lock()
@@ -144,67 +130,4 @@ func (c *Claim) markHeld() {
 			c.reconcileNode(i, v)
 		}
 	}
-}
-
-// reconcileNode cleans up on node i, whose answer to the last acquire was v, unless it has granted the final slot. It removes
-// the ticket. In a semaphore, it also repairs the claim: this moves another slot to the final one, or gives it back.
-// The repair takes the final slot on nodes that had refused, too. As long as the nodes differ about which slots are
-// free, the next caller hardly finds one that a majority grants. The caller holds mu.
-func (c *Claim) reconcileNode(i int, v node.Vote) {
-	if v.Verdict == node.Granted && v.Slot == c.slot {
-		return
-	}
-	if _, setters := c.states[i].countSetters(); c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
-		c.repairNode(i, c.newOp(node.Repair, c.longestTTL))
-	}
-	if c.req.Ticket != nil {
-		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
-	}
-}
-
-// agreeOnSlot finds a slot that a majority grants. If several callers come at the same time, the nodes may have granted
-// them different slots. Then it asks for each of these slots in turn, with at most as many rounds as there are nodes.
-// It also tries slots that slower nodes have granted in the meantime.
-func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
-	slot, nodes := mostGrantedSlot(&first.round, nil)
-	if nodes >= Size(len(c.states)) {
-		c.slot = slot
-		return first, res
-	}
-	a := first
-	var tried []int
-	for range c.states {
-		op := c.acquireOp(start)
-		op.Slot, op.Exact = slot, true
-		if op.Ticket != nil && op.Ticket.New {
-			seen := *op.Ticket
-			seen.New = false
-			op.Ticket = &seen
-		}
-		a = c.sendAcquire(op)
-		if res = a.wait(ctx, c.req.Timeout); res.Won() {
-			c.slot = slot
-			return a, res
-		}
-		tried = append(tried, slot)
-		if slot, nodes = mostGrantedSlot(&first.round, tried); nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
-			break
-		}
-	}
-	res.Scattered = !res.Unreachable()
-	return a, res
-}
-
-// mostGrantedSlot returns the slot that most nodes have granted and that was not tried yet, and the number of these nodes.
-func mostGrantedSlot(r *round, tried []int) (slot, nodes int) {
-	granted := map[int]int{}
-	for i := range r.calls {
-		if v, ok := r.calls[i].Vote(); ok && v.Verdict == node.Granted && !slices.Contains(tried, v.Slot) {
-			granted[v.Slot]++
-			if granted[v.Slot] > nodes {
-				slot, nodes = v.Slot, granted[v.Slot]
-			}
-		}
-	}
-	return slot, nodes
 }

@@ -168,17 +168,3 @@ func (e *Engine) putTimer(t *time.Timer) {
 func (e *Engine) remainingValidity(ttl time.Duration, start drift.Instant) time.Duration {
 	return drift.Validity(ttl, e.clock.Since(start), e.driftFactor)
 }
-
-// startRound sends op to every node, in order, and returns the round that counts the answers. Nodes marked in done count as
-// granted, and are not asked. If one call fails, the others go on.
-func (e *Engine) startRound(op *node.Op, done []bool) *round {
-	r := e.newRound()
-	for i, n := range e.nodes {
-		if done != nil && done[i] {
-			r.presetGranted(i)
-		} else {
-			r.send(n, i, op, r)
-		}
-	}
-	return r
-}

@@ -1,93 +1,114 @@
 package quorum
 
 import (
-	"slices"
+	"context"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
 )
 
-// minQuarantine lets every clock pass the tokens that a node has lost. A token can come from a client whose clock is a
-// second ahead of the node's, and the next one from a client that is a second behind.
-const minQuarantine = 2 * time.Second
+const (
+	// maxRoundSpan is how long a round may take for its votes to count together. A node that has forgotten locks is silent
+	// until they have ended, and the other nodes know when that is. But they do not know a lease whose round is still
+	// under way. So their answers count only after the node has been silent for maxRoundSpan.
+	maxRoundSpan = time.Second
 
-// restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
-type restartStates struct {
-	nodes []*node.RestartState // nil if the node did not reply
-	took  time.Duration        // to collect the replies
+	// minCheckInterval is the pause before the nodes are asked again what they remember. Each further pause is twice as long.
+	minCheckInterval = 3 * time.Millisecond
+
+	// maxTries is how often a node is asked before a quarantine is resolved without it, or copying is abandoned.
+	maxTries = 3
+)
+
+// SetRestartGuard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
+// Recall waits for answers. Call SetRestartGuard before the first operation.
+func (e *Engine) SetRestartGuard(g *node.RestartGuard, timeout time.Duration) {
+	e.guard, e.checkTimeout = g, timeout
+	g.OnUnresolved = func() { e.ResolveQuarantine() }
 }
 
-func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
-	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took}
-	for i := range votes {
-		s.nodes[i] = votes[i].Restart
+// AwaitQuarantine waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
+func (e *Engine) AwaitQuarantine(ctx context.Context, timeout time.Duration) bool {
+	timer := e.getTimer(timeout)
+	defer e.putTimer(timer)
+	select {
+	case <-e.ResolveQuarantine():
+	case <-timer.C:
+	case <-ctx.Done():
 	}
-	return s
+	return ctx.Err() == nil
 }
 
-// remainingQuarantine returns how much longer node i, whose remainingQuarantine is unresolved, must not vote. It returns false if that
-// cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
-func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Duration, ok bool) {
-	if s.allNew() {
-		return 0, true
+// ResolveQuarantine finds out how long silent nodes must stay silent, and tells them. It does this in the background, and closes
+// the channel when all of them that answer know it.
+func (e *Engine) ResolveQuarantine() <-chan struct{} {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.resolved == nil && !e.closed {
+		e.resolved = make(chan struct{})
+		e.inflight++
+		go func() {
+			defer e.EndOp()
+			e.resolveQuarantines()
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			close(e.resolved)
+			e.resolved = nil
+		}()
 	}
-	n, m := len(s.nodes), s.nodes[i]
-	if m.Age < s.took+maxRoundSpan { // the others may not have seen a round that was in flight
-		return 0, false
-	}
-	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
-	witnesses, left := s.informedNodes()
-	enough := witnesses >= min(Size(n), n-1)
-	_, maxTTL := m.Record.Quarantine()
-	switch {
-	case enough && m.Behind <= maxRoundSpan: // a clock that is behind expires locks early once it is corrected
-	case m.Age <= maxTTL:
-		return 0, false
-	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
-		return 0, false
-	case m.Behind > maxRoundSpan: // the clocks disagree, so Ago may be too large
-		left = max(left, s.remainingLifetime(m.Age))
-	default:
-		left = s.remainingLifetime(m.Age)
-	}
-	return max(left, minQuarantine-m.Age), true
+	return e.resolved
 }
 
-// allNew reports whether no node had ever voted when the Check began.
-func (s restartStates) allNew() bool {
-	return !slices.ContainsFunc(s.nodes, func(m *node.RestartState) bool { return m == nil || !m.Record.IsNew() || m.Age < s.took })
-}
-
-func (s restartStates) replies() (n int) {
-	for _, m := range s.nodes {
-		if m != nil {
-			n++
+// resolveQuarantines asks the nodes what they remember, and tells the silent ones how long they must stay silent. It repeats
+// this until all of them know. If a majority did not answer when it was told, it is told again, as new nodes are known
+// to be new only together.
+//
+// If another client whose clock is ahead noticed the silence, this one cannot know how long it has lasted. So the
+// silence begins again, but only after a second or so: the other client needs that time to tell all nodes.
+func (e *Engine) resolveQuarantines() {
+	resolutions := make([]node.Op, len(e.nodes))
+	for delay, incomplete := minCheckInterval, 0; ; {
+		start := e.clock.Now()
+		res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, func(i int) *node.Op {
+			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, RestartQuarantine: delay == maxRoundSpan}
+		})
+		states := newRestartStates(res.Votes, e.clock.Since(start))
+		incomplete++
+		if states.replies() == len(e.nodes) {
+			incomplete = 0
 		}
-	}
-	return n
-}
-
-// informedNodes returns how many nodes know when their locks end, and the time until the last one does.
-func (s restartStates) informedNodes() (n int, left time.Duration) {
-	for _, m := range s.nodes {
-		if m != nil && !m.Record.Unresolved() {
-			n, left = n+1, max(left, m.Remaining)
-		}
-	}
-	return n, left
-}
-
-// remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
-// clients whose WithMaxTTL exceeds the one that has been waited out.
-func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration) {
-	for _, m := range s.nodes {
+		unresolved, decided, missed := e.prepareResolutions(resolutions, states, incomplete >= maxTries)
 		switch {
-		case m == nil:
-		case m.Record.Votes(), m.Record.Unresolved():
-			left = max(left, min(m.Remaining, m.Longest-age))
-		default: // it knows when the locks that it lost end, but not when they began
-			left = max(left, m.Remaining)
+		case unresolved == 0 && missed < Size(len(e.nodes)):
+			return
+		case decided == 0:
+			select {
+			case <-time.After(delay):
+				delay = min(2*delay, maxRoundSpan)
+			case <-e.draining:
+				return
+			}
 		}
 	}
-	return left
+}
+
+// prepareResolutions sets told to what the next Check tells each node, after copying the long locks to it. It returns
+// how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their resolution.
+func (e *Engine) prepareResolutions(resolutions []node.Op, states restartStates, retried bool) (unresolved, decided, missed int) {
+	for i, state := range states.nodes {
+		if state == nil && resolutions[i].Expected != "" {
+			missed++
+			continue
+		}
+		resolutions[i] = node.Op{}
+		if state == nil || !state.Record.Unresolved() {
+			continue
+		}
+		unresolved++
+		if left, ok := states.remainingQuarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
+			resolutions[i] = node.Op{Expected: state.Record, TTL: left}
+			decided++
+		}
+	}
+	return unresolved, decided, missed
 }

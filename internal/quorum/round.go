@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
 
@@ -118,21 +116,21 @@ const connectTimeoutFactor = 4
 
 // wait returns when the round is decided, when limit has passed, or when ctx ends. If a connection has to be made, it
 // waits a few times longer than limit. Nodes that have not answered by then count as unknown.
-func (r *round) wait(ctx context.Context, limit time.Duration) Result {
+func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	if r.isDecided() {
 		return r.result() // no timer needed
 	}
-	timer := r.engine.getTimer(limit - r.elapsed)
+	timer := r.engine.getTimer(timeout - r.elapsed)
 	defer r.engine.putTimer(timer)
 	if r.awaitDecision(ctx, timer) && r.isConnecting() {
-		timer.Reset(connectTimeoutFactor*limit - max(limit, r.elapsed))
+		timer.Reset(connectTimeoutFactor*timeout - max(timeout, r.elapsed))
 		r.awaitDecision(ctx, timer)
 	}
 	switch {
 	case r.isDecided():
 	case ctx.Err() == nil:
 		r.markUnresponsive()
-		r.forceDecision(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", limit))
+		r.forceDecision(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", timeout))
 	default:
 		r.forceDecision(errors.New("no answer before the call ended"))
 		res := r.result()
@@ -143,7 +141,7 @@ func (r *round) wait(ctx context.Context, limit time.Duration) Result {
 }
 
 // awaitDecision waits until the round is decided, the timer fires, or ctx ends. It reports whether the timer fired.
-func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timeUp bool) {
+func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timedOut bool) {
 	select {
 	case <-r.decided:
 	case <-ctx.Done():
@@ -173,72 +171,32 @@ func (r *round) markUnresponsive() {
 }
 
 // forceDecision counts all nodes that have not answered as unknown, and notes why.
-func (r *round) forceDecision(why error) {
+func (r *round) forceDecision(cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.isDecided() {
-		r.forceDecisionLocked(why)
+		r.forceDecisionLocked(cause)
 	}
 }
 
-func (r *round) forceDecisionLocked(why error) {
+func (r *round) forceDecisionLocked(cause error) {
 	for r.tally.outstanding() > 0 {
 		r.tally.Add(node.Unknown)
 	}
-	r.noReplyErr = why
+	r.noReplyErr = cause
 	close(r.decided)
 }
 
-// Result is the result of a round.
-type Result struct {
-	Tally
-	Votes       []node.Vote   // by node; nil if the round was won
-	Interrupted bool          // the call ended before the round was decided
-	Late        bool          // a majority granted, but too late
-	Scattered   bool          // a majority granted permits of a semaphore, but in different slots: it is not full
-	Younger     bool          // of a lost acquire: an older one had some of the nodes
-	RoundTrip   time.Duration // of a lost acquire: how long the votes of its first round took
-	Start       drift.Instant // of an acquire or extension that was won: when it began, before the first message
-	Validity    time.Duration // how long the lease is valid from Start on
-	Remaining   time.Duration // how long it is valid from now on
-
-	calls   []node.Call
-	stalled time.Duration // how long the round went on after its last usable vote
-}
-
-// Vote returns what node i has answered so far, even if the round was won. It returns false if there is no answer.
-func (r Result) Vote(i int) (node.Vote, bool) { return r.calls[i].Vote() }
-
-// QuarantineEndsSoon reports whether too few nodes voted, but enough may do so once Engine.Recall is done.
-func (r Result) QuarantineEndsSoon() bool {
-	return r.Unreachable() && slices.ContainsFunc(r.Votes, func(v node.Vote) bool { return v.VotesSoon })
-}
-
-// Won reports whether the round was won in time.
-func (r Result) Won() bool { return r.Outcome() == Won && !r.Late }
-
-func (r *round) result() Result {
-	r.mu.Lock()
-	res, missing := Result{Tally: r.tally, calls: r.calls}, r.noReplyErr
-	if !r.lastVote.IsZero() {
-		res.stalled = time.Since(r.lastVote)
-	}
-	r.mu.Unlock()
-	if res.Outcome() != Won {
-		res.Votes = r.votes(missing)
-	}
-	return res
-}
-
-// votes returns every node's answer so far.
-func (r *round) votes(missing error) []node.Vote {
-	votes := make([]node.Vote, len(r.calls))
-	for i := range r.calls {
-		v, ok := r.calls[i].Vote()
-		if !ok {
-			v = node.Unanswered(missing)
+// startRound sends op to every node, in order, and returns the round that counts the answers. Nodes marked in done count as
+// granted, and are not asked. If one call fails, the others go on.
+func (e *Engine) startRound(op *node.Op, done []bool) *round {
+	r := e.newRound()
+	for i, n := range e.nodes {
+		if done != nil && done[i] {
+			r.presetGranted(i)
+		} else {
+			r.send(n, i, op, r)
 		}
-		votes[i] = v
 	}
-	return votes
+	return r
 }

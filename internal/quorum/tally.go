@@ -21,8 +21,8 @@ func Size(n int) int { return n/2 + 1 }
 // HasMajority reports whether a majority of the nodes is marked.
 func HasMajority(nodes []bool) bool {
 	n := 0
-	for _, is := range nodes {
-		if is {
+	for _, marked := range nodes {
+		if marked {
 			n++
 		}
 	}

@@ -91,7 +91,7 @@ func compare(t *testing.T, n int, votes []node.Verdict) {
 	}
 }
 
-func TestTallyAgreesWithItsPlainTwin(t *testing.T) {
+func TestTally_MatchesReference(t *testing.T) {
 	var walk func(n int, votes []node.Verdict)
 	walk = func(n int, votes []node.Verdict) {
 		compare(t, n, votes)
@@ -108,7 +108,7 @@ func TestTallyAgreesWithItsPlainTwin(t *testing.T) {
 }
 
 // Otherwise two holders could have the same lock.
-func TestTwoQuorumsMeet(t *testing.T) {
+func TestSize_QuorumsIntersect(t *testing.T) {
 	for n := 1; n <= 100; n++ {
 		if q := quorum.Size(n); 2*q <= n || 2*(q-1) > n {
 			t.Errorf("the quorum of %d nodes is %d", n, q)

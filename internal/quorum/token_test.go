@@ -16,7 +16,7 @@ import (
 )
 
 // The counter of A is high, those of B and C are low. First A and B grant the lock, then B and C.
-func TestATokenIsAboveEarlierOnesWhateverTheQuorum(t *testing.T) {
+func TestToken_IncreasesAcrossQuorums(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ms, e := newMemEngine(3)
 		req := request(t, "far ahead")
@@ -44,7 +44,7 @@ func TestATokenIsAboveEarlierOnesWhateverTheQuorum(t *testing.T) {
 	})
 }
 
-func TestATokenIsRaisedOnlyWhileTheLockIsHeld(t *testing.T) {
+func TestToken_RaisedOnlyWhileHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(3)
 		a := acquire(t.Context(), e, request(t, "a"))
@@ -73,7 +73,7 @@ func TestATokenIsRaisedOnlyWhileTheLockIsHeld(t *testing.T) {
 
 // If somebody else has brought a counter to the same token, it does not count. Otherwise two holders would get one
 // token.
-func TestATokenThatSomebodyElseReachedIsNotAccepted(t *testing.T) {
+func TestToken_RejectsDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(3)
 		a := acquire(t.Context(), e, request(t, "a"))
@@ -101,7 +101,7 @@ func TestATokenThatSomebodyElseReachedIsNotAccepted(t *testing.T) {
 	})
 }
 
-func TestATokenEndsWithTheCallerWhileItIsRaised(t *testing.T) {
+func TestToken_RaiseIsCancelable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(3)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -121,7 +121,7 @@ func TestATokenEndsWithTheCallerWhileItIsRaised(t *testing.T) {
 // Messages come in random order, the masters' counters differ, and the clients' clocks are wrong. Still tokens increase
 // in the order of the grants, and no token is given twice (I3). The test also checks that there is one holder at a time
 // (I1).
-func TestTokensOverRandomSchedules(t *testing.T) {
+func TestToken_IncreasesUnderRandomSchedules(t *testing.T) {
 	for seed := range uint64(300) { // make sim plays many more
 		synctest.Test(t, func(t *testing.T) { runSchedule(t, seed) })
 		if t.Failed() {

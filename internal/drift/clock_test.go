@@ -8,7 +8,7 @@ import (
 )
 
 // After a suspend, only the wall clock has moved on. After it was set back, only the monotonic clock has.
-func TestSystemClockFollowsTheClockThatHasMovedMost(t *testing.T) {
+func TestSystem_UsesGreaterElapsedTime(t *testing.T) {
 	for _, test := range []struct{ wall, monotonic time.Duration }{{time.Hour, 0}, {0, time.Hour}, {-time.Hour, time.Hour}} {
 		start := System{}.Now()
 		start.Wall = start.Wall.Add(-test.wall) // both readings
@@ -27,7 +27,7 @@ func TestSystemClockFollowsTheClockThatHasMovedMost(t *testing.T) {
 }
 
 // Clients with real connections run in bubbles too. There, only time.Now moves.
-func TestSystemClockFollowsABubble(t *testing.T) {
+func TestSystem_FollowsSynctest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := System{}.Now()
 		time.Sleep(time.Hour)
@@ -35,4 +35,15 @@ func TestSystemClockFollowsABubble(t *testing.T) {
 			t.Errorf("Since = %v after an hour in a bubble", d)
 		}
 	})
+}
+
+func TestSystem_CountsRunningTime(t *testing.T) {
+	var clock System
+	start, plain := clock.Now(), time.Now()
+	for time.Since(plain) < time.Millisecond {
+		continue
+	}
+	if d := clock.Since(start); d < time.Millisecond || d > time.Minute {
+		t.Errorf("Since = %v after a millisecond", d)
+	}
 }

@@ -47,8 +47,8 @@ func (g *RestartGuard) Enabled() bool { return g != nil && g.oldPolicy != "" }
 func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
 
 // Connected handles the reply to the Check that starts a connection.
-func (g *RestartGuard) Connected(m *RestartState) {
-	if m != nil && m.Record.Unresolved() && g.OnUnresolved != nil {
+func (g *RestartGuard) Connected(state *RestartState) {
+	if state != nil && state.Record.Unresolved() && g.OnUnresolved != nil {
 		g.OnUnresolved()
 	}
 }

@@ -11,11 +11,11 @@ import (
 // Broadcast asks every node and waits for all of them, but no longer than a round with this limit, or until ctx ends. It
 // returns the answers and how long each took, by node. Nodes that have not answered are unknown. A survey that finds no
 // quorum on stale connections is repeated once.
-func (e *Engine) Broadcast(ctx context.Context, op *node.Op, limit time.Duration) (votes []node.Vote, took []time.Duration) {
+func (e *Engine) Broadcast(ctx context.Context, op *node.Op, timeout time.Duration) (votes []node.Vote, took []time.Duration) {
 	same := func(int) *node.Op { return op }
-	res, took := e.broadcastOnce(ctx, limit, same)
+	res, took := e.broadcastOnce(ctx, timeout, same)
 	if e.Reconnect(res) {
-		if again, tookAgain := e.broadcastOnce(ctx, limit, same); !again.Interrupted {
+		if again, tookAgain := e.broadcastOnce(ctx, timeout, same); !again.Interrupted {
 			res, took = again, tookAgain
 		}
 	}
@@ -23,16 +23,16 @@ func (e *Engine) Broadcast(ctx context.Context, op *node.Op, limit time.Duration
 }
 
 // broadcastOnce is one round of Survey, with an operation for each node. The result always has the votes.
-func (e *Engine) broadcastOnce(ctx context.Context, limit time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
-	s := &timedRound{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
-	s.awaitAll = true
+func (e *Engine) broadcastOnce(ctx context.Context, timeout time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
+	r := &timedRound{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
+	r.awaitAll = true
 	for i, n := range e.nodes {
-		s.send(n, i, op(i), s)
+		r.send(n, i, op(i), r)
 	}
-	res = s.collectVotes(ctx, limit)
+	res = r.collectVotes(ctx, timeout)
 	took = make([]time.Duration, len(e.nodes))
 	for i := range took {
-		took[i] = time.Duration(s.took[i].Load())
+		took[i] = time.Duration(r.took[i].Load())
 	}
 	return res, took
 }
@@ -55,7 +55,7 @@ type timedRound struct {
 }
 
 // Reply notes how long the node took.
-func (s *timedRound) Reply(c *node.Call) {
-	s.took[c.Node].Store(int64(time.Since(s.start)))
-	s.round.Reply(c)
+func (r *timedRound) Reply(c *node.Call) {
+	r.took[c.Node].Store(int64(time.Since(r.start)))
+	r.round.Reply(c)
 }

@@ -28,17 +28,17 @@ func (n slowResolveNode) Put(c *node.Call) {
 	time.AfterFunc(time.Millisecond, func() { n.Node.Put(c) })
 }
 
-func TestACallerThatGivesUpLetsAllNewMastersIn(t *testing.T) {
+func TestQuarantine_ResolvesDespiteCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
-		nodes := []node.Node{memnode.New("a", limit), slowResolveNode{memnode.New("b", limit), giveUp}, slowResolveNode{memnode.New("c", limit), giveUp}}
+		nodes := []node.Node{memnode.New("a", nodeTimeout), slowResolveNode{memnode.New("b", nodeTimeout), giveUp}, slowResolveNode{memnode.New("c", nodeTimeout), giveUp}}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
-		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), limit)
+		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), nodeTimeout)
 		if _, res := e.Acquire(ctx, request(t, "a")); !res.QuarantineEndsSoon() {
 			t.Fatalf("new masters have voted: %+v", res)
 		}
-		e.AwaitQuarantine(ctx, limit)
-		time.Sleep(limit)
+		e.AwaitQuarantine(ctx, nodeTimeout)
+		time.Sleep(nodeTimeout)
 		if _, res := e.Acquire(t.Context(), request(t, "b")); !res.Won() {
 			t.Errorf("the next caller: %+v", res.Votes)
 		}

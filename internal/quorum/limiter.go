@@ -20,27 +20,27 @@ func newLimiter(closed <-chan struct{}) limiter {
 }
 
 // enter waits for room, which leave gives back. It returns false if ctx ends or the gate is closed first.
-func (g limiter) enter(ctx context.Context) bool {
+func (l limiter) enter(ctx context.Context) bool {
 	select {
-	case g.slots <- struct{}{}:
+	case l.slots <- struct{}{}:
 		return true
-	case <-g.closed:
+	case <-l.closed:
 	case <-ctx.Done():
 	}
 	return false
 }
 
 // tryEnter is enter for callers that cannot wait.
-func (g limiter) tryEnter() bool {
+func (l limiter) tryEnter() bool {
 	select {
-	case g.slots <- struct{}{}:
+	case l.slots <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (g limiter) leave() { <-g.slots }
+func (l limiter) leave() { <-l.slots }
 
 // notAdmitted returns the result of an operation that did not get through its gate.
 func (e *Engine) notAdmitted() Result {

@@ -24,62 +24,62 @@ type releaseRetryQueue struct {
 }
 
 // add remembers a withdrawal that was not answered. It returns false if the debts are closed.
-func (d *releaseRetryQueue) add(w *nodeRelease) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
+func (q *releaseRetryQueue) add(rel *nodeRelease) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
 		return false
 	}
-	d.pending = append(d.pending, w)
-	d.responsive = false
-	if len(d.pending) == 1 {
-		d.scheduleRetry()
+	q.pending = append(q.pending, rel)
+	q.responsive = false
+	if len(q.pending) == 1 {
+		q.scheduleRetry()
 	}
 	return true
 }
 
 // markResponsive notes that the node has markResponsive a repeated withdrawal.
-func (d *releaseRetryQueue) markResponsive() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.responsive = true
-	if len(d.pending) > 0 {
-		d.scheduleRetry()
+func (q *releaseRetryQueue) markResponsive() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.responsive = true
+	if len(q.pending) > 0 {
+		q.scheduleRetry()
 	}
 }
 
 // scheduleRetry sets the timer. The caller holds mu.
-func (d *releaseRetryQueue) scheduleRetry() {
-	if d.timer == nil {
-		d.timer = time.AfterFunc(releaseRetryInterval, d.retry)
+func (q *releaseRetryQueue) scheduleRetry() {
+	if q.timer == nil {
+		q.timer = time.AfterFunc(releaseRetryInterval, q.retry)
 	} else {
-		d.timer.Reset(releaseRetryInterval)
+		q.timer.Reset(releaseRetryInterval)
 	}
 }
 
 // retry repeats withdrawals: one, or a crowd if the node answers.
-func (d *releaseRetryQueue) retry() {
-	d.mu.Lock()
-	d.dropExpired()
-	n := min(1, len(d.pending))
-	if d.responsive {
-		n = min(maxInflight, len(d.pending))
+func (q *releaseRetryQueue) retry() {
+	q.mu.Lock()
+	q.dropExpired()
+	n := min(1, len(q.pending))
+	if q.responsive {
+		n = min(maxInflight, len(q.pending))
 	}
-	due := slices.Clone(d.pending[:n])
-	d.pending = slices.Delete(d.pending, 0, n)
-	if len(d.pending) > 0 {
-		d.scheduleRetry()
+	due := slices.Clone(q.pending[:n])
+	q.pending = slices.Delete(q.pending, 0, n)
+	if len(q.pending) > 0 {
+		q.scheduleRetry()
 	}
-	d.mu.Unlock()
+	q.mu.Unlock()
 	resendAll(due)
 }
 
 // dropExpired drops withdrawals that have expired or are too many. The caller holds mu.
-func (d *releaseRetryQueue) dropExpired() {
+func (q *releaseRetryQueue) dropExpired() {
 	now, kept := time.Now(), 0
-	d.pending = slices.DeleteFunc(d.pending, func(w *nodeRelease) bool {
-		if kept == maxPendingReleases || w.isExpired(now) {
-			w.claim.engine.EndOp()
+	q.pending = slices.DeleteFunc(q.pending, func(rel *nodeRelease) bool {
+		if kept == maxPendingReleases || rel.isExpired(now) {
+			rel.claim.engine.EndOp()
 			return true
 		}
 		kept++
@@ -88,16 +88,16 @@ func (d *releaseRetryQueue) dropExpired() {
 }
 
 // close repeats all withdrawals. From then on, no more are remembered.
-func (d *releaseRetryQueue) close() {
-	d.mu.Lock()
-	due := d.pending
-	d.pending, d.closed = nil, true
-	d.mu.Unlock()
+func (q *releaseRetryQueue) close() {
+	q.mu.Lock()
+	due := q.pending
+	q.pending, q.closed = nil, true
+	q.mu.Unlock()
 	resendAll(due)
 }
 
 func resendAll(due []*nodeRelease) {
-	for _, w := range due {
-		w.resend()
+	for _, rel := range due {
+		rel.resend()
 	}
 }

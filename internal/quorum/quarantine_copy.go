@@ -16,8 +16,8 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 		return stored
 	}
 	var sources []int
-	for i, m := range states {
-		if i != dst && m != nil && m.Indexed > 0 {
+	for i, state := range states {
+		if i != dst && state != nil && state.Indexed > 0 {
 			sources = append(sources, i)
 		}
 	}
@@ -30,7 +30,7 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 			continue
 		}
 		remaining.nodes[src] = nil
-		if witnesses, _ := remaining.informedNodes(); !stored || witnesses < Size(len(states)) {
+		if informed, _ := remaining.informedNodes(); !stored || informed < Size(len(states)) {
 			return false
 		}
 	}
@@ -41,11 +41,11 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 // visited all of them. A node whose record changes may have lost entries, so that ends the scan.
 func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
 	for page := new(node.Page); ; {
-		m := e.callNode(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
-		if m == nil || m.Record != record && record != "" { // it is empty without permission to use INFO
+		state := e.callNode(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
+		if state == nil || state.Record != record && record != "" { // it is empty without permission to use INFO
 			return false
 		}
-		page = m.Page
+		page = state.Page
 		if len(page.Entries) > 0 && !visit(page) {
 			return false
 		}

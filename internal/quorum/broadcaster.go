@@ -25,14 +25,14 @@ func (e *Engine) NewBroadcaster(timeout time.Duration) *Broadcaster {
 }
 
 // Broadcast runs ops concurrently, and returns the votes by operation and node.
-func (s *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vote {
+func (b *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vote {
 	all := make([][]node.Vote, len(ops))
 	var wg sync.WaitGroup
 	for i, op := range ops {
 		wg.Go(func() {
-			res := s.runRound(ctx, op)
-			if s.engine.Reconnect(res) {
-				res = s.runRound(ctx, op)
+			res := b.runRound(ctx, op)
+			if b.engine.Reconnect(res) {
+				res = b.runRound(ctx, op)
 			}
 			all[i] = res.Votes
 		})
@@ -41,25 +41,25 @@ func (s *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vo
 	for _, votes := range all {
 		for i, v := range votes {
 			if v.Delivery != node.Replied {
-				s.skipped[i] = v.Err
+				b.skipped[i] = v.Err
 			}
 		}
 	}
 	return all
 }
 
-func (s *Broadcaster) runRound(ctx context.Context, op *node.Op) Result {
-	r := s.engine.newRound()
+func (b *Broadcaster) runRound(ctx context.Context, op *node.Op) Result {
+	r := b.engine.newRound()
 	r.awaitAll = true
-	for i, n := range s.engine.nodes {
-		if err := s.skipped[i]; err != nil {
+	for i, n := range b.engine.nodes {
+		if err := b.skipped[i]; err != nil {
 			r.calls[i].Preset(node.Failed(err, true)) // counts as a reply, so that it causes no reconnect
 			r.countVote(node.Unknown)
 		} else {
 			r.send(n, i, op, unobservedRound{r})
 		}
 	}
-	return r.collectVotes(ctx, s.timeout)
+	return r.collectVotes(ctx, b.timeout)
 }
 
 // unobservedRound is a round whose replies are not reported to the engine.

@@ -1,0 +1,39 @@
+package quorum_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestExtend_RepairsOnlyWithQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ms, e := newMemEngine(3)
+		claim, res := e.Acquire(t.Context(), request(t, "a"))
+		if !res.Won() {
+			t.Fatalf("%+v", res)
+		}
+		ms[0].Wipe()
+		if res := claim.Extend(10 * time.Second).Wait(t.Context()); !res.Won() {
+			t.Fatalf("%+v", res)
+		}
+		if res := claim.Extend(10 * time.Second).Wait(t.Context()); !res.Won() || !slices.Contains(ms[0].Keys(), "lock:x") {
+			t.Errorf("a quorum confirmed, and node 0 has %q", ms[0].Keys())
+		}
+		ms[0].Wipe()
+		ms[1].Wipe()
+		if res := claim.Extend(10 * time.Second).Wait(t.Context()); res.Won() || !res.Refuted() {
+			t.Errorf("a majority has lost it: %+v", res)
+		}
+		if strings.Contains(fmt.Sprint(ms[0].Keys(), ms[1].Keys()), "lock:x ") || len(ms[0].Keys())+len(ms[1].Keys()) > 0 {
+			t.Errorf("a lost lease was created again: %q %q", ms[0].Keys(), ms[1].Keys())
+		}
+		claim.ReleaseAsync(0)
+		if keys := ms[2].Keys(); slices.Contains(keys, "lock:x") {
+			t.Errorf("the rest was not withdrawn: %q", keys)
+		}
+	})
+}

@@ -1,0 +1,95 @@
+package quorum
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// minQuarantine lets every clock pass the tokens that a node has lost. A token can come from a client whose clock is a
+// second ahead of the node's, and the next one from a client that is a second behind.
+const minQuarantine = 2 * time.Second
+
+// restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
+type restartStates struct {
+	nodes []*node.RestartState // nil if the node did not reply
+	took  time.Duration        // to collect the replies
+}
+
+func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
+	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took}
+	for i := range votes {
+		s.nodes[i] = votes[i].Restart
+	}
+	return s
+}
+
+// remainingQuarantine returns how much longer node i, whose remainingQuarantine is unresolved, must not vote. It returns false if that
+// cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
+func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Duration, ok bool) {
+	if s.allNew() {
+		return 0, true
+	}
+	n, state := len(s.nodes), s.nodes[i]
+	if state.Age < s.took+maxRoundSpan { // the others may not have seen a round that was in flight
+		return 0, false
+	}
+	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
+	informed, left := s.informedNodes()
+	enough := informed >= min(Size(n), n-1)
+	_, maxTTL := state.Record.Quarantine()
+	switch {
+	case enough && state.Behind <= maxRoundSpan: // a clock that is behind expires locks early once it is corrected
+	case state.Age <= maxTTL:
+		return 0, false
+	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
+		return 0, false
+	case state.Behind > maxRoundSpan: // the clocks disagree, so Ago may be too large
+		left = max(left, s.remainingLifetime(state.Age))
+	default:
+		left = s.remainingLifetime(state.Age)
+	}
+	return max(left, minQuarantine-state.Age), true
+}
+
+// allNew reports whether no node had ever voted when the Check began.
+func (s restartStates) allNew() bool {
+	return !slices.ContainsFunc(s.nodes, func(state *node.RestartState) bool {
+		return state == nil || !state.Record.IsNew() || state.Age < s.took
+	})
+}
+
+func (s restartStates) replies() (n int) {
+	for _, state := range s.nodes {
+		if state != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// informedNodes returns how many nodes know when their locks end, and the time until the last one does.
+func (s restartStates) informedNodes() (n int, left time.Duration) {
+	for _, state := range s.nodes {
+		if state != nil && !state.Record.Unresolved() {
+			n, left = n+1, max(left, state.Remaining)
+		}
+	}
+	return n, left
+}
+
+// remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
+// clients whose WithMaxTTL exceeds the one that has been waited out.
+func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration) {
+	for _, state := range s.nodes {
+		switch {
+		case state == nil:
+		case state.Record.Votes(), state.Record.Unresolved():
+			left = max(left, min(state.Remaining, state.Longest-age))
+		default: // it knows when the locks that it lost end, but not when they began
+			left = max(left, state.Remaining)
+		}
+	}
+	return left
+}

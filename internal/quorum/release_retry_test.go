@@ -1,0 +1,149 @@
+package quorum_test
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+func TestReleaseRetry_ContinuesUntilAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		var up atomic.Bool
+		ps[0].reply = downAfterAcquire(&up)
+		acquire(t.Context(), e, request(t, "a"))
+		time.Sleep(3 * time.Second)
+		if n := len(ps[0].asked()); n < 10 {
+			t.Errorf("asked %d times in 3 s", n)
+		}
+		up.Store(true)
+		time.Sleep(200 * time.Millisecond)
+		n := len(ps[0].asked())
+		time.Sleep(time.Minute)
+		if len(ps[0].asked()) != n {
+			t.Error("it went on after the answer")
+		}
+		if op := ps[0].op(n - 1); op.Kind != node.Release || op.TombstoneTTL == 0 || op.ForceTombstone {
+			t.Errorf("the last release was %+v", op)
+		}
+		e.Drain(t.Context())
+	})
+}
+
+// What a node has refused cannot come late. So when the TTL is over, there is nothing left to withdraw.
+func TestReleaseRetry_EndsWithTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		ps[0].reply = func(op *node.Op) node.Vote {
+			if op.Kind == node.Acquire {
+				return node.Failed(errors.New("MISCONF"), false)
+			}
+			return node.NotSent(errors.New("refused"))
+		}
+		acquire(t.Context(), e, request(t, "a"))
+		time.Sleep(10 * time.Second)
+		n := len(ps[0].asked())
+		time.Sleep(time.Minute)
+		if after := len(ps[0].asked()); n < 90 || after > n+1 {
+			t.Errorf("asked %d times within the TTL, and %d times after it", n, after-n)
+		}
+		e.Drain(t.Context())
+	})
+}
+
+// A node may freeze before it has read an acquire. When it wakes up long after the TTL, it grants the lock for another
+// TTL, unless the client takes it back.
+func TestReleaseRetry_InDoubtOutlivesTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
+		acquire(t.Context(), e, request(t, "a"))
+		time.Sleep(time.Minute)
+		ps[0].mu.Lock()
+		ps[0].reply = func(*node.Op) node.Vote { return missing() }
+		ps[0].mu.Unlock()
+		time.Sleep(time.Second)
+		n := len(ps[0].asked())
+		time.Sleep(time.Minute)
+		if after := len(ps[0].asked()); n < 600 || after != n {
+			t.Errorf("asked %d times before it answered, and %d times after that", n, after-n)
+		}
+		e.Drain(t.Context())
+	})
+}
+
+// A node may answer everything with errors, because the client has no rights. Then it may have every lock, but only
+// until the TTL is over.
+func TestReleaseRetry_DropsExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
+		if n := countPendingReleases(t, ps[0], e, 1000, time.Second); n < 990 {
+			t.Errorf("it owes %d of 1000 before they have expired", n)
+		}
+		ps, e = newStubEngine(1)
+		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
+		if n := countPendingReleases(t, ps[0], e, 1000, 11*time.Second); n > 0 {
+			t.Errorf("it owes %d that have expired", n)
+		}
+	})
+}
+
+// Calls in doubt do not expire. So there is a limit for a node that never answers.
+func TestReleaseRetry_QueueIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
+		if n := countPendingReleases(t, ps[0], e, 51_000, time.Second); n != 50_000 {
+			t.Errorf("it owes %d", n)
+		}
+	})
+}
+
+// However many withdrawals are left, the node gets one at a time until it answers, and then all.
+func TestReleaseRetry_ProbesUnresponsiveNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(1)
+		var up atomic.Bool
+		ps[0].reply = downAfterAcquire(&up)
+		const owed = 3000
+		for i := range owed {
+			acquire(t.Context(), e, request(t, fmt.Sprint(i)))
+		}
+		before := len(ps[0].asked())
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if n := len(ps[0].asked()) - before; n > 51 {
+			t.Errorf("%d times within 5 s", n)
+		}
+		before = len(ps[0].asked())
+		up.Store(true)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if n := len(ps[0].asked()) - before; n != owed {
+			t.Errorf("once it answered, %d of %d were withdrawn", n, owed)
+		}
+		e.Drain(t.Context())
+	})
+}
+
+// countPendingReleases returns how many withdrawals are remembered for the node, some time after this many acquires. Drain repeats each
+// of them twice, as they fail.
+func countPendingReleases(t *testing.T, p *stubNode, e *quorum.Engine, acquires int, after time.Duration) int {
+	t.Helper()
+	req := request(t, "a")
+	for range acquires {
+		e.Acquire(t.Context(), req)
+	}
+	time.Sleep(after)
+	synctest.Wait()
+	before := len(p.asked())
+	e.Drain(t.Context())
+	return (len(p.asked()) - before) / 2
+}

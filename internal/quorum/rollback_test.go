@@ -1,0 +1,95 @@
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// A lost round is withdrawn only where it has left something, or may have.
+func TestRollback_ReachesOnlyAffectedNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, e := newStubEngine(7)
+		ps[6].hold = true
+		a := acquire(t.Context(), e, request(t, "a"))
+		ps[0].answer(0, granted(7))
+		ps[1].answer(0, held("b"))
+		ps[2].answer(0, node.Unanswered(errors.New("reset")))
+		ps[3].answer(0, node.NotSent(errors.New("refused")))
+		ps[4].answer(0, node.Failed(errors.New("MISCONF"), false))
+		time.Sleep(5 * nodeTimeout) // node 5 got the acquire and is silent, node 6 still has it in its queue
+		synctest.Wait()
+		if !a.done || a.res.Won() {
+			t.Fatalf("%+v", a)
+		}
+		release := []node.Kind{node.Acquire, node.Release}
+		for i, want := range [][]node.Kind{release, release[:1], release, release[:1], release, release, release[:1]} {
+			if got := ps[i].asked(); !slices.Equal(got, want) {
+				t.Errorf("node %d was asked %v, want %v", i, got, want)
+			}
+		}
+		if ps[6].calls[0].Delivery() != node.Unsent {
+			t.Error("what was queued was not taken back")
+		}
+		for i, want := range map[int]time.Duration{0: 0, 2: 10 * time.Second, 4: 0, 5: 0} {
+			if op := ps[i].op(1); op.TombstoneTTL != want || op.Holder != "a" {
+				t.Errorf("node %d: release %+v, want a mark of %v: only what was sent in vain can arrive late", i, op, want)
+			}
+		}
+		replyAndDrain(ps, e)
+	})
+}
+
+// Whether a withdrawal is settled depends on what may still arrive.
+func TestRollback_TombstonesCallsInDoubt(t *testing.T) {
+	lost := node.Unanswered(errors.New("reset"))
+	for _, tt := range []struct {
+		name       string
+		acquire    *node.Vote // nil: the answer comes only after the release was sent
+		late       node.Vote
+		releases   []node.Vote
+		tombstones []bool // by release
+	}{
+		{"answered before", new(granted(1)), node.Vote{}, []node.Vote{granted(0)}, []bool{false}},
+		{"in doubt, and had come", new(lost), node.Vote{}, []node.Vote{granted(0)}, []bool{true}},
+		{"in doubt, and had not come", new(lost), node.Vote{}, []node.Vote{missing()}, []bool{true}},
+		{"under way, then answered", nil, granted(1), []node.Vote{granted(0)}, []bool{false}},
+		{"under way, then in doubt, and had not come", nil, lost, []node.Vote{missing(), missing()}, []bool{false, true}},
+		{"under way, then in doubt, but had come", nil, lost, []node.Vote{granted(0)}, []bool{false}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ps, e := newStubEngine(1)
+			ctx, cancel := context.WithCancel(t.Context())
+			a := acquire(ctx, e, request(t, "a"))
+			if tt.acquire != nil {
+				ps[0].answer(0, *tt.acquire)
+				synctest.Wait()
+				if a.claim != nil {
+					a.claim.ReleaseAsync(0)
+				}
+			} else {
+				cancel() // withdraws at once
+				synctest.Wait()
+				ps[0].answer(0, tt.late)
+			}
+			for i, v := range tt.releases {
+				ps[0].answer(1+i, v)
+				synctest.Wait()
+			}
+			e.Drain(t.Context())
+			cancel()
+			var tombstones []bool
+			for i := 1; i < len(ps[0].asked()); i++ {
+				tombstones = append(tombstones, ps[0].op(i).TombstoneTTL > 0)
+			}
+			if !slices.Equal(tombstones, tt.tombstones) {
+				t.Errorf("%s: releases with marks %v, want %v", tt.name, tombstones, tt.tombstones)
+			}
+		})
+	}
+}

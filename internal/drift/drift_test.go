@@ -39,7 +39,7 @@ func TestValidity_NoneAfterTTL(t *testing.T) {
 	}
 }
 
-// I4: the node's clock may be wrong by up to the drift factor. Still the holder stops before the node lets another in.
+// The lease ends before a node frees the lock, even if the node's clock is fast by the drift factor (I4).
 func TestValidity_EndsBeforeNodeExpiry(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 100_000 {
@@ -51,7 +51,8 @@ func TestValidity_EndsBeforeNodeExpiry(t *testing.T) {
 		granularity := time.Millisecond  // Redis counts whole milliseconds
 		expiry := sent + time.Duration(float64(ttl-granularity)/rate)
 		if deadline := round + drift.Validity(ttl, round, factor); deadline >= expiry {
-			t.Fatalf("ttl %v, factor %v, sent %v, round %v: trusted until %v, but free on the node at %v", ttl, factor, sent, round, deadline, expiry)
+			t.Fatalf("ttl %v, factor %v, sent %v, round %v: trusted until %v, but free on the node at %v",
+				ttl, factor, sent, round, deadline, expiry)
 		}
 	}
 }

@@ -2,25 +2,25 @@ package node
 
 import "sync/atomic"
 
-// Receiver gets the answer of a call.
+// Receiver is notified when a [Call] completes.
 type Receiver interface {
 	// Reply must not block: it runs on the goroutine that serves the node.
 	Reply(c *Call)
 }
 
-// Call is one Op on its way to one node. The engine makes it and puts it once. From then on, it belongs to the node.
+// Call is one [Op] addressed to one node. It is passed to [Node.Put] once, and then belongs to the node.
 type Call struct {
 	Op   *Op
 	Node int      // index of the node in the engine
-	To   Receiver // nil: only the call remembers the answer
+	To   Receiver // if nil, the vote is only recorded
 
 	state  atomic.Uint32
 	reused atomic.Bool
 	vote   Vote
 }
 
-// The states of a call. A queued call becomes either sent (or sentFirst) or dropped, in one atomic step. So a dropped
-// call was never sent, and needs no withdrawal.
+// The states of a call. A queued call atomically becomes sent, sentFirst or dropped, so a dropped call was never sent
+// and needs no rollback.
 const (
 	queued uint32 = iota
 	sent
@@ -32,20 +32,20 @@ const (
 // Send marks the call as sent. If it returns false, the call was dropped and must not be sent.
 func (c *Call) Send() bool { return c.state.CompareAndSwap(queued, sent) }
 
-// Drop takes the call back. It returns false if it is too late. A dropped call is never answered.
+// Drop cancels the call if it is still queued, and reports whether it did. A dropped call is never answered.
 func (c *Call) Drop() bool { return c.state.CompareAndSwap(queued, dropped) }
 
-// SendFirst is Send for the first calls over a new connection. They may take longer, as they had to wait for it.
+// SendFirst is like [Call.Send] for the first calls on a new connection, which are allowed more time.
 func (c *Call) SendFirst() bool { return c.state.CompareAndSwap(queued, sentFirst) }
 
-// Connecting reports whether the call waits for a connection, or for the first answer over a new one.
+// Connecting reports whether the call is waiting for a connection, or for the first reply on a new one.
 func (c *Call) Connecting() bool {
 	state := c.state.Load()
 	return state == queued || state == sentFirst
 }
 
-// Answer records the vote and tells the receiver. The node calls it once for each call, even if it could not send the
-// call. If the call was dropped, nothing happens.
+// Answer records the vote and notifies the receiver. The node calls it once for each call, even one that it could not
+// send. It does nothing if the call was dropped.
 func (c *Call) Answer(v Vote) {
 	if !c.Send() && c.state.Load() == dropped {
 		return
@@ -57,13 +57,13 @@ func (c *Call) Answer(v Vote) {
 	c.Op, c.To = nil, nil // a lease keeps its calls, but only for the votes
 }
 
-// Preset records the vote of a call that is never put, because the answer is known.
+// Preset records a vote without notifying the receiver. It is for calls whose outcome is known without sending them.
 func (c *Call) Preset(v Vote) {
 	c.vote = v
 	c.state.Store(answered)
 }
 
-// Vote returns the node's answer, or false if there is none yet.
+// Vote returns the node's vote, or false if there is none yet.
 func (c *Call) Vote() (Vote, bool) {
 	if c.state.Load() != answered {
 		return Vote{}, false
@@ -71,7 +71,8 @@ func (c *Call) Vote() (Vote, bool) {
 	return c.vote, true
 }
 
-// Delivery returns the fate of the vote if there is one, Unsent if the call was dropped, and Pending otherwise.
+// Delivery returns the delivery state of the vote if there is one, [Unsent] if the call was dropped, and [Pending]
+// otherwise.
 func (c *Call) Delivery() Delivery {
 	switch c.state.Load() {
 	case answered:
@@ -87,6 +88,6 @@ func (c *Call) Delivery() Delivery {
 // failure to connect.
 func (c *Call) MarkReused() { c.reused.Store(true) }
 
-// MayBeStale reports whether the call got no reply and was marked by MarkReused. Such a failure does not show that the
-// node is down now.
+// MayBeStale reports whether the call got no reply and was marked by [Call.MarkReused]. Such a failure does not show
+// that the node is down now.
 func (c *Call) MayBeStale() bool { return c.reused.Load() && c.Delivery() != Replied }

@@ -19,7 +19,7 @@ func (c *counter) Reply(*node.Call) {
 	c.calls++
 }
 
-// If a call is dropped, nobody withdraws it. So it must not have been sent.
+// A dropped call is never rolled back, so it must not have been sent.
 func TestCall_SendExcludesDrop(t *testing.T) {
 	for range 2000 {
 		c := &node.Call{To: &counter{}}
@@ -54,7 +54,7 @@ func TestCall_TracksDelivery(t *testing.T) {
 		c := &node.Call{To: to}
 		tt.do(c)
 		if c.Delivery() != tt.want || to.calls != tt.replies {
-			t.Errorf("%s: fate %v after %d replies, want %v after %d", tt.name, c.Delivery(), to.calls, tt.want, tt.replies)
+			t.Errorf("%s: delivery %v after %d replies, want %v after %d", tt.name, c.Delivery(), to.calls, tt.want, tt.replies)
 		}
 	}
 }

@@ -6,15 +6,14 @@ import (
 	"strings"
 )
 
-// ReleasedPrefix begins the value of a lock that was released, but stays for the rest of its minimum hold. The last
-// holder follows.
+// ReleasedPrefix precedes the last holder in the value of a released lock that remains for its minimum hold.
 const ReleasedPrefix = "released:"
 
-// idLen is the length of the holder ids of this library, which are UUIDs. A space and a label may follow, so that
-// people know who it is. The label stands in the lock itself, as another key would cost more.
+// idLen is the length of this library's holder IDs, which are UUIDs. A space and a human-readable label may follow. The
+// label is stored in the lock's value to save a key.
 const idLen = 36
 
-// Labeled returns the holder with this id and label. The label may be "".
+// Labeled joins an ID and an optional label into a holder.
 func Labeled(id, label string) (holder string) {
 	if label == "" {
 		return id
@@ -22,7 +21,7 @@ func Labeled(id, label string) (holder string) {
 	return id + " " + label
 }
 
-// IDOf returns the id of a holder, without its label.
+// IDOf returns the ID of a holder, without its label.
 func IDOf(holder string) string {
 	id, _, _ := strings.Cut(holder, " ")
 	return id
@@ -36,14 +35,14 @@ func LabelOf(holder string) string {
 	return holder[idLen+1:]
 }
 
-// PublicID returns an id that tells holders apart. Nobody can release a lock with it.
+// PublicID returns an identifier that distinguishes holders but cannot be used to release a lock.
 func PublicID(holder string) string {
 	sum := sha256.Sum256([]byte(IDOf(holder)))
 	return hex.EncodeToString(sum[:8])
 }
 
-// MatchesHolder reports whether text stands for the holder with this public id. It may be the public id, the holder's own id,
-// or the whole value of the lock's key.
+// MatchesHolder reports whether text identifies the holder with the given public ID. text may be the public ID, the
+// holder ID, or the whole value of the lock key.
 func MatchesHolder(text, publicID string) bool {
 	return text == publicID || PublicID(text) == publicID || PublicID(ReleasedPrefix+text) == publicID
 }

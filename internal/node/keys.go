@@ -11,33 +11,33 @@ import (
 // namespace follows the hash tag in every key except the lock itself.
 const namespace = ":redlock:"
 
-// Keys are all keys that one name has on a node.
+// Keys holds the Redis keys of one lock name.
 //
-// The lock itself is PREFIX:NAME, a plain string, so that other Redlock clients compete for the same key. All other
-// keys are {TAG}:redlock:KIND, followed by the lock's key if TAG is only a part of it. TAG puts all keys of a name into
-// the same slot of a cluster. No two names share a key: each derived key shows which lock key it comes from, and a lock
-// key that looks like a derived one is refused.
+// The lock itself is the plain string PREFIX:NAME, so that other Redlock clients contend for the same key. Derived keys
+// are {TAG}:redlock:KIND, followed by the lock key if TAG is only part of it. TAG maps all keys of a name to one
+// cluster slot. Names never share a key: a derived key identifies its lock key, and a lock key that looks derived is
+// rejected.
 type Keys struct {
-	Lock  string // the holder's id
-	Fence string // the fence counter, one for all kinds of locks
+	Lock  string // the holder's ID
+	Fence string // the fence counter, shared by all primitives
 
-	// The waiting room, which readers and writers share:
+	// The wait queue, which readers and writers share:
 	Queue       string // the tickets, in order
-	Waiters     string // what is known about their waiters
-	Reservation string // of a mutex: for whom it is reserved
+	Waiters     string // waiter metadata
+	Reservation string // mutex: the waiter for which it is reserved
 
-	// The holders of other locks than a mutex:
-	Slots, Expiries string // of a semaphore: who has which slot, and until when
-	Readers, Writer string // the readers with the end of each, and the writer
+	// The holders of the other primitives:
+	Slots, Expiries string // semaphore: the holder and the expiry of each slot
+	Readers, Writer string // read-write lock: the readers with their expiries, and the writer
 
-	Issued string // numbers that shared holders were given recently: see issued.lua
+	Issued string // numbers that shared holders were given recently: see shared/issued.lua
 	Copies string // long locks that the node may have lost: see copies.lua
 
 	tag string
 }
 
-// NewKeys returns the keys of a name. It fails for an empty key, and for names that look like a derived key. There are
-// such names only if the prefix is empty or begins with a brace.
+// NewKeys returns the mutex keys of a name. It fails if the lock key is empty or looks like a derived key, which is
+// possible only if the prefix is empty or begins with a brace.
 func NewKeys(prefix, name string) (Keys, error) {
 	lock := LockKey(prefix, name)
 	if lock == "" {
@@ -45,7 +45,9 @@ func NewKeys(prefix, name string) (Keys, error) {
 	}
 	k := Keys{Lock: lock, tag: hashslot.Tag(lock)}
 	if rest, ok := strings.CutPrefix(lock, "{"+k.tag+"}"); ok && strings.HasPrefix(rest, namespace) {
-		return Keys{}, fmt.Errorf("the key %q could belong to another lock: choose a name that does not begin with a hash tag and %q", lock, namespace)
+		return Keys{}, fmt.Errorf(
+			"the key %q could belong to another lock: choose a name that does not begin with a hash tag and %q",
+			lock, namespace)
 	}
 	return k.For(Mutex), nil
 }
@@ -89,38 +91,38 @@ func ParseKey(prefix, key string) (ref LockRef, ok bool) {
 	return ref, ok
 }
 
-// For returns the keys for this kind of lock.
+// For returns the keys of the same name for primitive p.
 func (k Keys) For(p Primitive) Keys {
 	fence := derived{&k.Fence, "fence"}
 	switch p {
 	case Semaphore:
 		k.derive(fence, derived{&k.Queue, "semaphore:line"}, derived{&k.Waiters, "semaphore:seats"},
-			derived{&k.Slots, "semaphore:slots"}, derived{&k.Expiries, "semaphore:until"}, derived{&k.Copies, "semaphore:copies"},
-			derived{&k.Issued, "semaphore:issued"})
+			derived{&k.Slots, "semaphore:slots"}, derived{&k.Expiries, "semaphore:until"},
+			derived{&k.Copies, "semaphore:copies"}, derived{&k.Issued, "semaphore:issued"})
 	case Reader, Writer:
 		k.derive(fence, derived{&k.Queue, "rw:line"}, derived{&k.Waiters, "rw:seats"},
 			derived{&k.Readers, "rw:readers"}, derived{&k.Writer, "rw:writer"}, derived{&k.Copies, "rw:copies"},
 			derived{&k.Issued, "rw:issued"})
 	default:
-		k.derive(fence, derived{&k.Queue, "mutex:line"}, derived{&k.Waiters, "mutex:seats"}, derived{&k.Reservation, "mutex:next"},
-			derived{&k.Copies, "mutex:copies"})
+		k.derive(fence, derived{&k.Queue, "mutex:line"}, derived{&k.Waiters, "mutex:seats"},
+			derived{&k.Reservation, "mutex:next"}, derived{&k.Copies, "mutex:copies"})
 	}
 	return k
 }
 
-// Tombstone returns the key of the mark of a holder that has withdrawn. A call of this holder may still arrive.
+// Tombstone returns the key that blocks delayed calls of a holder after its release or rollback.
 func (k Keys) Tombstone(holder string) (key string) {
 	k.derive(derived{&key, "gone:" + holder})
 	return key
 }
 
-// derived is a key of the name, and its kind.
+// derived is the destination and the kind of a key to derive.
 type derived struct {
 	key  *string
 	kind string
 }
 
-// derive sets keys of the name. They are parts of one string, as callers make locks all the time.
+// derive builds the given keys. They share one allocation, because locks are often created on hot paths.
 func (k *Keys) derive(all ...derived) {
 	var b strings.Builder
 	size := 0

@@ -1,8 +1,8 @@
-// Package node is the interface between the engine and one Redis master.
+// Package node defines the interface between the quorum engine and one Redis master.
 //
-// Each kind of lock is a small state machine on every node. An Op is one step of it. A Call is an Op on its way to one
-// node, and a Vote is that node's answer. Package script has a Lua script for each Op. Package redisnode runs it on
-// Redis, package memnode in memory. All code above this package is the same for both.
+// Each lock is a small state machine on every node. An [Op] is one transition, a [Call] is an Op addressed to one node,
+// and a [Vote] is that node's reply. Package script implements each Op in Lua, which package redisnode runs on Redis
+// and package memnode in memory. All code above this package is the same for both.
 package node
 
 import "context"
@@ -11,22 +11,21 @@ import "context"
 //
 // Its methods are safe for concurrent use.
 type Node interface {
-	// Put sends the call after all that were put before it. It never blocks. Each call is answered exactly once
-	// (Call.Answer), unless it is dropped first. The answer may come before Put returns. So the caller must not hold a
-	// mutex that its Receiver takes.
+	// Put queues c behind all earlier calls. It never blocks. Unless c is dropped, the node calls [Call.Answer] exactly
+	// once, possibly before Put returns, so the caller must not hold a mutex that the [Receiver] acquires.
 	Put(c *Call)
-	// Listen calls heard with every message on the channel. It calls state with nil when messages begin to come, and
-	// with the reason when they cannot come for now. All calls come from one goroutine, and must not block it. stop
-	// ends this, and returns when no call is running any more. So it must not be called from heard or state.
+	// Listen subscribes to a pub/sub channel. It calls onMessage for each message, and onState with nil when the
+	// subscription becomes active or with the cause when it fails. The callbacks run on one goroutine and must not
+	// block. stop unsubscribes and waits for running callbacks, so they must not call it.
 	Listen(channel string, onMessage func(message string), onState func(err error)) (stop func())
-	// String returns the node's name for errors and logs. It contains no secret.
+	// String returns the node's name for errors and logs, without credentials.
 	String() string
-	// Serve does the work for which the node needs a goroutine, until ctx ends. Then the node ends: it answers all
-	// queued calls as unsent, and closes the connections that it has opened. Call Serve once.
+	// Serve runs the node until ctx is done. It then answers all queued calls as [Unsent] and closes the connections
+	// that it opened. Serve must be called once.
 	Serve(ctx context.Context) error
 }
 
-// Reconnector is a Node whose calls can fail because of a stale connection.
+// Reconnector is a [Node] whose calls can fail because of a stale connection.
 type Reconnector interface {
 	// Reconnect makes the next calls wait for a new connection, unless the current one turns out to work. It does not
 	// block.

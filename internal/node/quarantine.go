@@ -10,10 +10,10 @@ import (
 	"github.com/redquorum/locks/internal/hashslot"
 )
 
-// RestartGuard keeps masters that may have forgotten locks from granting new ones: see "Restart guard" in docs/algorithm.md. A
-// nil RestartGuard does nothing. It is safe for concurrent use.
+// RestartGuard quarantines masters that may have lost locks, so that they grant no new ones. See "Restart guard" in
+// docs/algorithm.md. A nil RestartGuard is disabled. It is safe for concurrent use.
 type RestartGuard struct {
-	Record, Horizon, DetectedAt string // keys of what a master knows about itself: see record.lua
+	Record, Horizon, DetectedAt string // keys of a master's restart state: see quarantine.lua and horizon.lua
 	Index, Released, Copying    string // keys for long locks: see long/index.lua and long/copy.lua
 
 	// OnUnresolved, if set, is called when a new connection finds a master whose quarantine is unresolved. It must not
@@ -21,12 +21,12 @@ type RestartGuard struct {
 	OnUnresolved func()
 
 	maxTTL               time.Duration
-	oldPolicy, newPolicy string // what Terms returns
+	oldPolicy, newPolicy string // see QuarantinePolicy
 	voted                atomic.Bool
 }
 
-// NewRestartGuard returns the guard of a client with this key prefix. maxTTL is how long a master is silent if the others
-// cannot tell it for how long. If it is 0, the guard is off.
+// NewRestartGuard returns the guard for a key prefix. maxTTL is the length of a quarantine that the other masters
+// cannot resolve; 0 disables the guard.
 func NewRestartGuard(prefix string, maxTTL time.Duration) *RestartGuard {
 	key := RecordKey(prefix)
 	g := &RestartGuard{
@@ -53,15 +53,15 @@ func (g *RestartGuard) Connected(state *RestartState) {
 	}
 }
 
-// ObserveVote notes the answer to an acquire. A client that has had one knows that the masters are not new.
+// ObserveVote records the reply to an acquire. After any usable vote, the client knows that the masters are not new.
 func (g *RestartGuard) ObserveVote(v Vote) {
 	if g != nil && v.Verdict != Unknown && !g.voted.Load() {
 		g.voted.Store(true)
 	}
 }
 
-// QuarantinePolicy returns how long a master without a record must be silent, and whether it may be new. If the guard is off, it
-// is "".
+// QuarantinePolicy returns the script argument that says whether a master without a record may be new, and how long to
+// quarantine it. It is empty if the guard is disabled.
 func (g *RestartGuard) QuarantinePolicy() string {
 	if g.voted.Load() {
 		return g.oldPolicy
@@ -69,25 +69,27 @@ func (g *RestartGuard) QuarantinePolicy() string {
 	return g.newPolicy
 }
 
-// Record is what a master stores about itself, in one key that never expires:
+// Record is the restart state that a master stores in a key without expiry. It has one of two forms:
 //
-//	ID                     the process with this id remembers all its locks
-//	ID KIND SINCE LENGTH   it may have forgotten locks from before SINCE (µs by its own clock), so it is silent. If KIND
-//	                       is "told", the others have said for how long: LENGTH in ms. Otherwise KIND and LENGTH are the
-//	                       terms of the client that noticed it
+//	ID
+//	ID KIND SINCE LENGTH
+//
+// The first means that the server process ID has all its locks. The second means that it is quarantined, because it may
+// have lost locks granted before SINCE (µs on its own clock). If KIND is "told", the quarantine is resolved and lasts
+// LENGTH ms. Otherwise KIND and LENGTH are the [RestartGuard.QuarantinePolicy] of the client that detected it.
 type Record string
 
-// IsNew reports whether the master is silent, and the client that noticed it had never met any master.
+// IsNew reports whether the master was quarantined by a client that had never seen any master vote.
 func (r Record) IsNew() bool { return strings.Contains(string(r), " new ") }
 
-// Unresolved reports whether the master is silent, and nobody has told it yet for how long.
+// Unresolved reports whether the master is in a quarantine whose end has not been determined.
 func (r Record) Unresolved() bool { return r.IsNew() || strings.Contains(string(r), " old ") }
 
-// Votes reports whether there is a record and the master is not silent.
+// Votes reports whether the record exists and shows no quarantine.
 func (r Record) Votes() bool { return r != "" && !strings.Contains(string(r), " ") }
 
-// Quarantine returns since when the master is silent, by its own clock, and for how long. If it is not silent, both are
-// zero.
+// Quarantine returns the start of the quarantine, on the master's clock, and its length. Both are zero if there is
+// none.
 func (r Record) Quarantine() (since time.Time, length time.Duration) {
 	fields := strings.Fields(string(r)) // ID KIND SINCE LENGTH
 	if len(fields) != 4 {

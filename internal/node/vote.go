@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Verdict is what a vote counts as.
+// Verdict is how a vote counts in a tally.
 type Verdict uint8
 
-// There are three verdicts, as an unknown vote does not help to win, but does not prove a loss either.
+// The verdicts. [Unknown] neither helps to win a round nor proves a loss.
 const (
 	Unknown Verdict = iota
 	Granted
 	Refused
 )
 
-// String returns the verdict in words.
+// String returns the name of the verdict.
 func (v Verdict) String() string {
 	switch v {
 	case Granted:
@@ -31,71 +31,71 @@ func (v Verdict) String() string {
 // Reason says why a node refused.
 type Reason uint8
 
-// Why a node refuses.
+// The reasons for a refusal.
 const (
-	Held       Reason = iota + 1 // somebody else holds the lock
+	Held       Reason = iota + 1 // another holder has the lock
 	Missing                      // the holder does not have the lock here
-	Tombstoned                   // this holder has withdrawn, so its call came late
+	Tombstoned                   // the call arrived after its holder's release or rollback
 	Outbid                       // the fence counter is already at the token or above it
-	Ahead                        // somebody else comes first
+	Ahead                        // another waiter is ahead in the queue
 )
 
-// Quarantined is why a node answers but does not vote: it may have forgotten locks. The verdict is Unknown.
+// Quarantined is the reason of a node that abstains because it may have lost locks. The verdict is [Unknown].
 const Quarantined Reason = 101
 
-// Delivery says what may have become of an operation.
+// Delivery says whether an operation reached the node.
 type Delivery uint8
 
-// The fates of an operation.
+// The delivery states.
 const (
-	Replied Delivery = iota // the node has answered, so nothing more will happen
-	Unsent                  // it was never sent, and never will be
-	InDoubt                 // it was sent, but there is no answer: it may take effect at any time, even much later
-	Pending                 // it is queued or on its way
+	Replied Delivery = iota // the node has replied, so the outcome is final
+	Unsent                  // never sent, and never will be
+	InDoubt                 // sent without a reply; it may take effect at any later time
+	Pending                 // queued or in flight
 )
 
-// Vote is a node's answer to one Op. Every round has a Vote for each node, so the small fields stand together to save
-// memory.
+// Vote is a node's reply to one [Op]. Every round allocates one for each node, so the small fields are grouped to avoid
+// padding.
 type Vote struct {
 	Verdict  Verdict
-	Reason   Reason   // of a refusal; also if the node answers but does not vote
-	Delivery Delivery // Done for every answer, even an error
+	Reason   Reason   // for a refusal or an abstention
+	Delivery Delivery // Replied for every reply, including errors
 
-	// Permanent means that asking again does not help until somebody changes something: rights, a password, or the type
-	// of a key.
+	// Permanent means that retrying cannot help until an operator fixes the cause, such as ACL permissions, a password
+	// or the type of a key.
 	Permanent bool
 
-	Shared     bool // Refused as Held: there are other holders too, of a semaphore or a reader's lock
-	Free       bool // Join: an Acquire would be granted now
-	Unresolved bool // Silent: nobody has told the node yet for how long
-	VotesSoon  bool // Silent: it may vote as soon as it is told, because it may be new or has been silent for long
+	Shared     bool // Held: the semaphore or read lock has other holders too
+	Free       bool // Enqueue: an Acquire would be granted now
+	Unresolved bool // Quarantined: the end of the quarantine has not been determined
+	VotesSoon  bool // Quarantined: resolving may end it, as the node may be new or has waited long enough
 
-	NameIndex int           // Refused as Held, Missing or Ahead: the index of the name
-	Holders   int32         // Refused as Outbid: how many others hold the name here
-	Number    int64         // granted Acquire: the number drawn; Refused as Outbid: the counter
+	NameIndex int           // Held, Missing, Ahead: the index into Op.Keys
+	Holders   int32         // Outbid: the number of other holders on this node
+	Number    int64         // granted Acquire: the number drawn; Outbid: the fence counter
 	Slot      int           // granted Acquire of a Semaphore: the slot
-	Holder    string        // Refused as Held: who holds the lock
-	TTL       time.Duration // Refused as Held or Ahead: how long that still lasts; negative: for ever. Silent: for how long
-	Err       error         // Unknown: why there is no usable answer
+	Holder    string        // Held: the current holder
+	TTL       time.Duration // Held, Ahead, Quarantined: how much longer that lasts; negative means forever
+	Err       error         // Unknown: the cause
 
-	// For a refused Acquire that left its ticket, and for a Join:
-	Ticket   int64 // the ticket's number here
-	Position int   // its place in line, from 1
+	// For an Enqueue, and for a refused Acquire that left its ticket:
+	Ticket   int64 // the ticket's number on this node
+	Position int   // its position in the wait queue, from 1
 
-	Restart *RestartState // granted Check or List
+	Restart *RestartState // granted Check or ListLong
 	View    *View         // granted Inspect
 	Server  *Server       // granted Probe
 }
 
-// RestartState is what a node tells about its own memory.
+// RestartState is what a node reports for resolving quarantines.
 type RestartState struct {
 	Record    Record
-	Age       time.Duration // how long it has been silent
-	Remaining time.Duration // until all locks, except long ones, have ended that it has granted or may have forgotten
-	Longest   time.Duration // the longest time for which it has granted one of them
+	Age       time.Duration // how long it has been quarantined
+	Remaining time.Duration // until all locks that it has granted or may have lost expire, except long ones
+	Longest   time.Duration // the longest lifetime granted to one of those locks
 	Behind    time.Duration // how much its clock is behind the client's
 	Indexed   int64         // the number of entries in its index of long locks
-	Page      *Page         // the reply to a List, which has only this and Record
+	Page      *Page         // the reply to ListLong, which sets only Page and Record
 }
 
 // Page is a part of a node's index of long locks.
@@ -111,48 +111,50 @@ type Entry struct {
 	Remaining time.Duration
 }
 
-// View is what a node tells about a lock.
+// View is the state of a lock on one node.
 type View struct {
 	Holds   []Hold
-	Waiting int   // tickets, including dead ones
+	Waiting int   // tickets, including expired ones
 	Number  int64 // the fence counter; for a group the highest
 }
 
-// Hold is what one holder has of a lock.
+// Hold describes one holder in a [View].
 type Hold struct {
 	Holder    string
-	TTL       time.Duration // what is left; negative: no end
-	NameIndex int           // index of the name
+	TTL       time.Duration // remaining; negative means forever
+	NameIndex int           // index into Op.Keys
 	Writer    bool          // it is the writer of a read-write lock
 }
 
-// Server is what a node tells about itself. What the client has no right to know is empty.
+// Server is the reply to a [Probe]. Fields that the client lacks permission to read are empty.
 type Server struct {
-	Time   time.Time         // by its own clock
-	Record Record            // "": it has none
+	Time   time.Time         // on the node's clock
+	Record Record            // empty if there is none
 	Info   map[string]string // the fields of INFO
 }
 
-// ErrQueueFull is the error of a node that was not asked because this client already has too many operations waiting for it.
-// This is not the node's fault.
+// ErrQueueFull means that a call was not sent because the client's send queue for the node is full. It indicates
+// backpressure, not a failure of the node.
 var ErrQueueFull = errors.New("too many operations are waiting for this master: check why it is slow, or lock less at a time")
 
-// Failed returns the vote of a node that answered with an error.
+// Failed returns the vote of a node that replied with an error.
 func Failed(err error, permanent bool) Vote { return Vote{Err: err, Permanent: permanent} }
 
 // NotSent returns the vote of a node to which the operation was never sent.
 func NotSent(err error) Vote { return Vote{Err: err, Delivery: Unsent} }
 
-// Unanswered returns the vote of a node that got the operation, but did not answer.
+// Unanswered returns the vote of a node that was sent the operation but did not reply.
 func Unanswered(err error) Vote { return Vote{Err: err, Delivery: InDoubt} }
 
-// Abstention returns the vote of a node that has been silent for ago, and will be for left. isOpen means that nobody
-// has told it yet for how long. isNew means that the client that found it silent had never met any master.
+// Abstention returns the vote of a node whose quarantine has lasted for age and ends after remaining. For the flags,
+// see [Record.Unresolved] and [Record.IsNew].
 func Abstention(age, remaining time.Duration, unresolved, isNew bool) Vote {
 	what := "it restarted or lost its data"
 	if isNew {
 		what = "it is new or lost its data"
 	}
-	err := fmt.Errorf("does not vote for another %v: %s, and may have forgotten who holds a lock (silent for %v so far)", remaining, what, age)
-	return Vote{Reason: Quarantined, TTL: remaining, Unresolved: unresolved, VotesSoon: isNew || unresolved && remaining == 0, Err: err}
+	err := fmt.Errorf("does not vote for another %v: %s, and may have forgotten who holds a lock (silent for %v so far)",
+		remaining, what, age)
+	soon := isNew || unresolved && remaining == 0
+	return Vote{Reason: Quarantined, TTL: remaining, Unresolved: unresolved, VotesSoon: soon, Err: err}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Acquire makes one attempt on all nodes. If it wins, the claim is held for Result.Span from Result.Start on. Its token
-// is final, and the waiter's ticket is removed from every node. If it loses, there is no claim: the engine withdraws
-// all that the attempt has left or may have left. Only the ticket stays on the nodes that were asked.
+// Acquire makes one attempt on all nodes. On success, the claim is valid for [Result.Validity] from [Result.Start], its
+// token is final, and the waiter's ticket is removed from every node. On failure, the claim is nil and the attempt is
+// rolled back wherever it may have taken effect; only the ticket remains.
 func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	share, ok := e.acquires.enter(ctx, &req)
 	if !ok {
@@ -43,7 +43,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		res = e.withValidity(res, req.TTL, start)
 	}
 	if !res.Won() {
-		c.ReleaseAsync(0)
+		c.rollBack()
 		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
 		return nil, res
 	}
@@ -54,13 +54,14 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	return c, res
 }
 
-// isYounger reports whether an older claim was the reason for a refusal. Holder ids grow with time. The clients' clocks
-// may differ, but all clients compare the same ids, so they agree.
+// isYounger reports whether a node refused because of an older claim. Holder IDs increase with time. Clocks may differ,
+// but all clients compare the same IDs and therefore agree on the order.
 func (c *Claim) isYounger(votes []node.Vote) bool {
-	return slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Reason == node.Held && v.Holder != "" && v.Holder < c.req.Holder })
+	return slices.ContainsFunc(votes, func(v node.Vote) bool {
+		return v.Reason == node.Held && v.Holder != "" && v.Holder < c.req.Holder
+	})
 }
 
-// acquireOp returns the acquire of a round that begins at start.
 func (c *Claim) acquireOp(start drift.Instant) *node.Op {
 	op := c.newOp(node.Acquire, c.req.TTL)
 	op.Floor, op.Ticket, op.Fair = start.Wall.UnixMicro(), c.req.Ticket, c.req.Fair
@@ -70,21 +71,20 @@ func (c *Claim) acquireOp(start drift.Instant) *node.Op {
 	return op
 }
 
-// withValidity completes the result of a round that was won. If no time is left, there is no lease.
+// withValidity adds the lease's validity to the result of a winning round, and marks it late if none remains.
 func (e *Engine) withValidity(res Result, ttl time.Duration, start drift.Instant) Result {
 	res.Start, res.Validity, res.Remaining = start, e.MaxValidity(ttl), e.remainingValidity(ttl, start)
 	res.Late = res.Remaining <= 0
 	return res
 }
 
-// acquisition is an acquire under way. Once the claim is held, it cleans up on every node that has answered something
-// else, even if that answer comes late.
+// acquisition is an acquire round. Once the claim is held, it reconciles each node whose reply arrives late.
 type acquisition struct {
 	round
 	claim *Claim
 }
 
-// sendAcquire sends an acquire to every node.
+// sendAcquire sends op to every node, and records the calls for a later release or rollback.
 func (c *Claim) sendAcquire(op *node.Op) *acquisition {
 	a := &acquisition{c.engine.makeRound(), c}
 	op.Cache = &a.args
@@ -104,7 +104,7 @@ func (c *Claim) sendAcquire(op *node.Op) *acquisition {
 	return a
 }
 
-// Reply counts the answer of one node.
+// Reply implements [node.Receiver].
 func (a *acquisition) Reply(call *node.Call) {
 	v := a.engine.observeReply(call)
 	a.engine.guard.ObserveVote(v)
@@ -120,7 +120,7 @@ func (a *acquisition) Reply(call *node.Call) {
 	}
 }
 
-// markHeld marks the claim as held, and cleans up on the nodes that have answered.
+// markHeld marks the claim as held and reconciles the nodes that have already replied.
 func (c *Claim) markHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// maxInflightPerLock bounds the operations of one kind for one lock, so that a crowded name leaves capacity for the
+// maxInflightPerLock bounds the operations of one kind for one lock, so that a contended name leaves capacity for the
 // others, both in this client and on the masters.
 const maxInflightPerLock = 32
 
@@ -34,7 +34,7 @@ func newAdmission(closed <-chan struct{}) *admission {
 	return &admission{total: newLimiter(closed), locks: map[lockClass]*lockShare{}}
 }
 
-// enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx ends or the
+// enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx is done or the
 // engine drains first.
 func (a *admission) enter(ctx context.Context, req *Request) (share *lockShare, ok bool) {
 	if !req.Fair && a.total.tryEnter() { // the fast path: waiters for such a lock take turns anyway

@@ -8,10 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Broadcast asks every node and waits for all of them, but no longer than a round with this limit, or until ctx ends. It
-// returns the answers and how long each took, by node. Nodes that have not answered are unknown. A survey that finds no
-// quorum on stale connections is repeated once.
-func (e *Engine) Broadcast(ctx context.Context, op *node.Op, timeout time.Duration) (votes []node.Vote, took []time.Duration) {
+// Broadcast sends op to every node and waits until all have replied, the round times out, or ctx is done. It returns
+// the votes and latencies by node; a missing reply is an unknown vote. A broadcast that finds no quorum on stale
+// connections is retried once.
+func (e *Engine) Broadcast(ctx context.Context, op *node.Op, timeout time.Duration) ([]node.Vote, []time.Duration) {
 	same := func(int) *node.Op { return op }
 	res, took := e.broadcastOnce(ctx, timeout, same)
 	if e.Reconnect(res) {
@@ -22,8 +22,10 @@ func (e *Engine) Broadcast(ctx context.Context, op *node.Op, timeout time.Durati
 	return res.Votes, took
 }
 
-// broadcastOnce is one round of Survey, with an operation for each node. The result always has the votes.
-func (e *Engine) broadcastOnce(ctx context.Context, timeout time.Duration, op func(i int) *node.Op) (res Result, took []time.Duration) {
+// broadcastOnce is one round of Broadcast, with an operation for each node. The result always has the votes.
+func (e *Engine) broadcastOnce(
+	ctx context.Context, timeout time.Duration, op func(i int) *node.Op,
+) (res Result, took []time.Duration) {
 	r := &timedRound{round: e.newRound(), start: time.Now(), took: make([]atomic.Int64, len(e.nodes))}
 	r.awaitAll = true
 	for i, n := range e.nodes {
@@ -47,14 +49,14 @@ func (r *round) collectVotes(ctx context.Context, timeout time.Duration) Result 
 	return res
 }
 
-// timedRound is a round that also measures how long each node takes.
+// timedRound is a round that measures the latency of each node.
 type timedRound struct {
 	*round
 	start time.Time
 	took  []atomic.Int64 // by node
 }
 
-// Reply notes how long the node took.
+// Reply implements [node.Receiver].
 func (r *timedRound) Reply(c *node.Call) {
 	r.took[c.Node].Store(int64(time.Since(r.start)))
 	r.round.Reply(c)

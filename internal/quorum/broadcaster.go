@@ -8,9 +8,9 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Broadcaster runs a long series of surveys. It differs from [Engine.Broadcast] in two ways. A node that fails to reply is not
-// asked again, so it costs one timeout in all. And replies bypass [Engine.Watch]: the keys may belong to another
-// application, so an error says nothing about the node's health.
+// Broadcaster runs a long series of broadcasts. Unlike [Engine.Broadcast], it skips a node that has once failed to
+// reply, which therefore costs a single timeout. Its replies also bypass [Engine.OnReply]: the keys may belong to
+// another application, so an error says nothing about the node's health.
 //
 // A Broadcaster is not safe for concurrent use.
 type Broadcaster struct {
@@ -19,7 +19,7 @@ type Broadcaster struct {
 	skipped []error // by node: why it is no longer asked
 }
 
-// NewBroadcaster returns a Surveyor whose rounds have this node timeout.
+// NewBroadcaster returns a [Broadcaster] whose rounds have the given timeout.
 func (e *Engine) NewBroadcaster(timeout time.Duration) *Broadcaster {
 	return &Broadcaster{engine: e, timeout: timeout, skipped: make([]error, len(e.nodes))}
 }
@@ -65,7 +65,7 @@ func (b *Broadcaster) runRound(ctx context.Context, op *node.Op) Result {
 // unobservedRound is a round whose replies are not reported to the engine.
 type unobservedRound struct{ *round }
 
-// Reply counts the vote of one node.
+// Reply implements [node.Receiver].
 func (r unobservedRound) Reply(c *node.Call) {
 	v, _ := c.Vote()
 	r.countVote(v.Verdict)

@@ -8,38 +8,38 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Request says what to acquire.
+// Request describes an attempt to acquire a lock.
 type Request struct {
 	Primitive    node.Primitive
-	Keys         []node.Keys   // of the names, sorted
-	Permits      int           // of a semaphore: the number of slots, as this holder knows it
-	Holder       string        // id of this attempt, never used before
+	Keys         []node.Keys   // one for each name, sorted
+	Permits      int           // semaphore: the number of slots, as configured by this holder
+	Holder       string        // unique ID of this attempt
 	TTL          time.Duration // of the lock on every node
-	MinHold      time.Duration // of a mutex: its minimum hold
-	FenceIdleTTL time.Duration // how long the fence counter stays after the lease; 0: for ever
-	Timeout      time.Duration // how long a round waits for answers
-	Ticket       *node.Ticket  // of the waiter, if the caller waits
-	Fair         bool          // without a ticket: do not pass anybody who waits
-	Ranked       bool          // of a semaphore: ask for the slot of the ticket's rank in line, not for a random one
-	Replaces     *Detached     // of a mutex: take the lock over from this claim, or fail
-	OnAdmit      func()        // if set, Acquire calls it after waiting for the in-flight limit, before it sends anything
+	MinHold      time.Duration // mutex: the minimum hold
+	FenceIdleTTL time.Duration // how long the fence counter outlives the lease; 0 means forever
+	Timeout      time.Duration // how long a round waits for replies
+	Ticket       *node.Ticket  // nil unless the caller waits
+	Fair         bool          // without a ticket: do not overtake waiters
+	Ranked       bool          // semaphore: choose the slot by the ticket's position rather than at random
+	Replaces     *Detached     // mutex: take the lock over from this claim, or fail
+	OnAdmit      func()        // if set, called once the in-flight limit admits the acquire, before it is sent
 }
 
-// Claim is what one holder has, or may have, on the nodes. It begins with the first message and ends when the last
-// withdrawal is answered. Do not call its methods at the same time.
+// Claim tracks what one holder has, or may have, on the nodes, from the first message until the last release is
+// acknowledged. It is not safe for concurrent use.
 type Claim struct {
 	engine     *Engine
 	req        Request
 	primitive  node.Primitive // that of the request, or Reader after a downgrade
-	slot       int            // of a semaphore; -1 until it is final
+	slot       int            // semaphore: -1 until a majority agrees
 	token      int64
 	longestTTL time.Duration // the longest TTL that was sent to a node
-	foreign    bool          // another client made it, and may have indexed it as a long lock
+	foreign    bool          // created by another client, which may have indexed it as a long lock
 
-	mu       sync.Mutex  // late answers repair the claim and clean up while its methods run
+	mu       sync.Mutex  // synchronizes with late replies; acquired before round.mu and Engine.mu
 	states   []nodeState // by node
-	held     bool        // it was won
-	released bool        // it was given back, so nothing may set it again
+	held     bool        // the acquire succeeded
+	released bool        // released or rolled back, so it must not be repaired
 }
 
 // Token returns the fencing token.
@@ -55,18 +55,17 @@ func (c *Claim) Primitive() node.Primitive {
 	return c.primitive
 }
 
-// LongestTTL returns the longest TTL that was sent to a node. After this time, nothing is left there, even without a
-// release.
+// LongestTTL returns the longest TTL sent to any node, which bounds how long the claim lasts without a release.
 func (c *Claim) LongestTTL() time.Duration { return c.longestTTL }
 
-// Downgrade turns a writer's claim into a reader's. Each later step converts it on the nodes that it reaches.
+// Downgrade turns a writer's claim into a reader's. Each later operation converts it on the nodes that it reaches.
 func (c *Claim) Downgrade() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.primitive = node.Reader
 }
 
-// Verify asks the nodes whether they still have the claim.
+// Verify checks that a majority still has the claim.
 func (c *Claim) Verify(ctx context.Context) Result {
 	r := c.engine.startRound(c.newOp(node.Verify, 0), nil)
 	res := r.wait(ctx, c.req.Timeout)
@@ -76,7 +75,6 @@ func (c *Claim) Verify(ctx context.Context) Result {
 	return res
 }
 
-// newOp returns a step of this claim.
 func (c *Claim) newOp(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,

@@ -16,16 +16,16 @@ import (
 type Engine struct {
 	nodes          []node.Node
 	releaseRetries []releaseRetryQueue // by node
-	acquires       *admission          // for acquires
-	releases       limiter             // for releases, so that they do not wait behind acquires
-	heartbeats     *admission          // for heartbeats of waiters
-	dequeues       []limiter           // by node: for removals of tickets
+	acquires       *admission
+	releases       limiter // separate, so that releases never wait behind acquires
+	heartbeats     *admission
+	dequeues       []limiter // by node
 	clock          drift.Clock
 	rand           drift.Rand
 	driftFactor    float64
-	timers         sync.Pool                             // *time.Timer, stopped; every round takes one
-	guard          *node.RestartGuard                    // nil: every node may vote
-	checkTimeout   time.Duration                         // for asking the nodes what they remember
+	timers         sync.Pool                             // of stopped *time.Timer
+	guard          *node.RestartGuard                    // if nil, every node may vote
+	checkTimeout   time.Duration                         // for the rounds that resolve a quarantine
 	onReply        func(i int, k node.Kind, v node.Vote) // may be nil
 
 	workers     errgroup.Group // one for each node
@@ -34,21 +34,30 @@ type Engine struct {
 	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
 
 	mu       sync.Mutex
-	inflight int // operations under way and withdrawals without an answer; one more until Drain
+	inflight int // operations and unacknowledged releases, plus one until Drain
 	closed   bool
 	drained  chan struct{} // closed when closed is set
-	resolved chan struct{} // closed when Recall is done; nil if it is not running
+	resolved chan struct{} // closed when ResolveQuarantine finishes; nil unless it is running
 
-	draining chan struct{} // closed by Drain, so that nobody waits at a gate any more
+	draining chan struct{} // closed by Drain to unblock the callers waiting at a limiter
 }
 
-// New returns an engine over nodes. For factor see drift.Validity.
+// New returns an engine over nodes. factor is the drift factor of [drift.Validity].
 func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) *Engine {
 	draining := make(chan struct{})
 	e := &Engine{
-		nodes: nodes, clock: clock, rand: rand, driftFactor: factor, releaseRetries: make([]releaseRetryQueue, len(nodes)), inflight: 1,
-		acquires: newAdmission(draining), releases: newLimiter(draining), heartbeats: newAdmission(draining), draining: draining, drained: make(chan struct{}),
-		unresponsive: make([]atomic.Bool, len(nodes)),
+		nodes:          nodes,
+		clock:          clock,
+		rand:           rand,
+		driftFactor:    factor,
+		releaseRetries: make([]releaseRetryQueue, len(nodes)),
+		inflight:       1,
+		acquires:       newAdmission(draining),
+		releases:       newLimiter(draining),
+		heartbeats:     newAdmission(draining),
+		draining:       draining,
+		drained:        make(chan struct{}),
+		unresponsive:   make([]atomic.Bool, len(nodes)),
 	}
 	for range nodes {
 		e.dequeues = append(e.dequeues, newLimiter(draining))
@@ -71,11 +80,11 @@ func (e *Engine) Stop() error {
 	return e.workers.Wait()
 }
 
-// OnReply calls f with every answer of a node, and with the node's index. f must not block. Call OnReply before the first
-// operation.
+// OnReply registers f to observe replies, along with the index of the node. f must not block. OnReply must be called
+// before the first operation.
 func (e *Engine) OnReply(f func(i int, k node.Kind, v node.Vote)) { e.onReply = f }
 
-// observeReply returns the observeReply of a node, and tells the watcher.
+// observeReply records whether the node is responsive, reports its vote to onReply, and returns the vote.
 func (e *Engine) observeReply(c *node.Call) node.Vote {
 	v, _ := c.Vote()
 	e.unresponsive[c.Node].Store(v.Delivery != node.Replied)
@@ -88,8 +97,8 @@ func (e *Engine) observeReply(c *node.Call) node.Vote {
 // Nodes returns the engine's nodes. Votes are in the same order.
 func (e *Engine) Nodes() []node.Node { return e.nodes }
 
-// BeginOp begins an operation, and Leave ends it. Drain waits for it, and so for its withdrawals too. If BeginOp returns
-// false, the engine has ended. Then the operation must not begin, and Leave must not be called.
+// BeginOp registers an operation for [Engine.Drain] to wait for. If it returns true, the caller must call
+// [Engine.EndOp]. Otherwise the engine is closed and the operation must not start.
 func (e *Engine) BeginOp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -100,10 +109,10 @@ func (e *Engine) BeginOp() bool {
 	return true
 }
 
-// EndOp ends an operation.
+// EndOp ends an operation registered by [Engine.BeginOp].
 func (e *Engine) EndOp() { e.addInflight(-1) }
 
-// addInflight changes the number of operations under way. At 0, the engine ends.
+// addInflight adjusts the in-flight count, and closes the engine when it reaches zero.
 func (e *Engine) addInflight(n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -113,8 +122,8 @@ func (e *Engine) addInflight(n int) {
 	}
 }
 
-// Drain waits until nothing is under way, or until ctx ends. It repeats withdrawals without an answer, but not for
-// long. After that, no operation can begin.
+// Drain waits until nothing is in flight or ctx is done, and then closes the engine. Unacknowledged releases are
+// retried only briefly. Drain must be called at most once.
 func (e *Engine) Drain(ctx context.Context) {
 	for i := range e.releaseRetries {
 		e.releaseRetries[i].close()
@@ -130,7 +139,6 @@ func (e *Engine) Drain(ctx context.Context) {
 	}
 }
 
-// closeLocked ends the engine. The caller holds mu.
 func (e *Engine) closeLocked() {
 	if !e.closed {
 		e.closed = true
@@ -149,7 +157,7 @@ func (e *Engine) MaxValidity(ttl time.Duration) time.Duration {
 	return drift.Validity(ttl, 0, e.driftFactor)
 }
 
-// getTimer returns a getTimer that fires after d.
+// getTimer returns a pooled timer that fires after d.
 func (e *Engine) getTimer(d time.Duration) *time.Timer {
 	if t, ok := e.timers.Get().(*time.Timer); ok {
 		t.Reset(d)
@@ -158,13 +166,12 @@ func (e *Engine) getTimer(d time.Duration) *time.Timer {
 	return time.NewTimer(d)
 }
 
-// putTimer takes a timer back.
 func (e *Engine) putTimer(t *time.Timer) {
 	t.Stop()
 	e.timers.Put(t)
 }
 
-// remainingValidity returns how long a lease of ttl is still valid if its round began at start.
+// remainingValidity returns how much longer a lease of ttl is valid if its round began at start.
 func (e *Engine) remainingValidity(ttl time.Duration, start drift.Instant) time.Duration {
 	return drift.Validity(ttl, e.clock.Since(start), e.driftFactor)
 }

@@ -14,7 +14,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Drain does not wait long for a node that does not answer.
 func TestDrain_RetriesReleaseOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
@@ -25,12 +24,12 @@ func TestDrain_RetriesReleaseOnce(t *testing.T) {
 		start, before := time.Now(), len(ps[0].asked())
 		e.Drain(t.Context())
 		if d, n := time.Since(start), len(ps[0].asked())-before; d != 100*time.Millisecond || n != 6 {
-			t.Errorf("it took %v, and asked %d times for 3 withdrawals", d, n)
+			t.Errorf("it took %v, and asked %d times for 3 releases", d, n)
 		}
 	})
 }
 
-// Drain waits for the removals of tickets that have begun, but not for the crowd behind them.
+// Drain waits for dequeues in flight, but not for those waiting at the limiter.
 func TestDrain_SkipsWaitingDequeues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)

@@ -8,9 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Extend asks for ttl from now on. Call Wait for the result, before any other operation on the claim.
+// Extend starts extending the claim to ttl from now. [Extension.Wait] must be called before any other operation on the
+// claim.
 func (c *Claim) Extend(ttl time.Duration) *Extension {
-	c.mu.Lock() // late answers to the acquire may clean up at the same time
+	c.mu.Lock() // late replies to the acquire read longestTTL
 	c.longestTTL = max(c.longestTTL, ttl)
 	c.mu.Unlock()
 	return c.startExtension(ttl)
@@ -27,8 +28,8 @@ func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	return x
 }
 
-// Extension is an extension under way. Once a majority has confirmed it, it sets the claim again on every node that has
-// lost it, even if that answer comes late. A repair does not count as a vote.
+// Extension is an extension in flight. Once a majority has confirmed it, it repairs every node that reports the claim
+// missing, even in a late reply. Repairs do not count as votes.
 type Extension struct {
 	claim  *Claim
 	ttl    time.Duration
@@ -42,14 +43,15 @@ type Extension struct {
 	confirmed bool
 }
 
-// Began returns when the nodes were asked.
+// Began returns when the first round was sent.
 func (x *Extension) Began() time.Time { return x.start.Wall }
 
-// Decided is closed when the current round is decided. Ready tells whether another one follows.
+// Decided returns a channel that is closed when the current round is decided. [Extension.Ready] reports whether that
+// round was the last.
 func (x *Extension) Decided() <-chan struct{} { return x.latest.round.decided }
 
-// Ready reports whether Wait would return at once, if the nodes were asked that long ago. It does if the extension is
-// decided, or its time is up.
+// Ready reports whether [Extension.Wait] would return immediately because the extension is decided or has timed out.
+// elapsed is the time since it began. Ready starts another round if the last one needs confirmation.
 func (x *Extension) Ready(elapsed time.Duration) bool {
 	for x.latest.round.isDecided() {
 		if !x.repeatIfSlow() {
@@ -74,9 +76,8 @@ func (x *Extension) repeatIfSlow() bool {
 	return !x.confirmed
 }
 
-// Wait returns when the extension is decided, when its time is up, or when ctx ends. The extension is won only if a
-// majority still has the claim. Then nodes that have lost it are repaired. If it is not won, what it did on a minority
-// does no harm.
+// Wait blocks until the extension is decided, it times out, or ctx is done. The extension succeeds only if a majority
+// still has the claim. A failed one may have extended a minority, which is harmless.
 func (x *Extension) Wait(ctx context.Context) Result {
 	e := x.claim.engine
 	for {
@@ -93,7 +94,7 @@ func (x *Extension) Wait(ctx context.Context) Result {
 	}
 }
 
-// Reply counts the answer of one node, and repairs what it can by now.
+// Reply implements [node.Receiver].
 func (x *Extension) Reply(call *node.Call) {
 	v := x.round.engine.observeReply(call)
 	x.round.countVote(v.Verdict)

@@ -33,7 +33,7 @@ func TestExtend_RepairsOnlyWithQuorum(t *testing.T) {
 		}
 		claim.ReleaseAsync(0)
 		if keys := ms[2].Keys(); slices.Contains(keys, "lock:x") {
-			t.Errorf("the rest was not withdrawn: %q", keys)
+			t.Errorf("the rest was not released: %q", keys)
 		}
 	})
 }

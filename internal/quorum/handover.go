@@ -15,8 +15,8 @@ type Detached struct {
 // Detached returns what a successor needs to replace the claim.
 func (c *Claim) Detached() Detached { return Detached{Holder: c.req.Holder, TTL: c.longestTTL} }
 
-// releasePredecessor removes what the acquire has not replaced of the detached claim: its locks on a minority, its index
-// entries and its copies. Its history is unknown here, so every node is treated as in doubt.
+// releasePredecessor removes what the acquire has not replaced of the detached claim: its locks on a minority, its
+// index entries and its copies. Its history is unknown here, so every node is treated as in doubt.
 func (c *Claim) releasePredecessor() {
 	old := &Claim{
 		engine:     c.engine,

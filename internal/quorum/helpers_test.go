@@ -21,14 +21,14 @@ import (
 
 const nodeTimeout = 500 * time.Millisecond
 
-// stubNode is a node that answers what the test says, when the test says it.
+// stubNode is a node whose replies and their timing are controlled by the test.
 type stubNode struct {
 	name string
 	hold bool // calls stay queued until the test takes them
 
 	mu    sync.Mutex
 	calls []*node.Call
-	ops   []*node.Op // of the calls, as a call forgets its own when it is answered
+	ops   []*node.Op // by call, because Call.Answer clears Call.Op
 	reply func(op *node.Op) node.Vote
 }
 
@@ -88,10 +88,12 @@ func request(t *testing.T, holder string) quorum.Request {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return quorum.Request{Keys: []node.Keys{keys}, Holder: holder, TTL: 10 * time.Second, FenceIdleTTL: time.Hour, Timeout: nodeTimeout}
+	return quorum.Request{
+		Keys: []node.Keys{keys}, Holder: holder, TTL: 10 * time.Second, FenceIdleTTL: time.Hour, Timeout: nodeTimeout,
+	}
 }
 
-// downAfterAcquire returns the replies of a node that loses the answers to acquires. From then on it is down, until up is
+// downAfterAcquire returns the replies of a node that loses its replies to acquires and is otherwise down until up is
 // set.
 func downAfterAcquire(up *atomic.Bool) func(op *node.Op) node.Vote {
 	return func(op *node.Op) node.Vote {
@@ -112,7 +114,7 @@ func held(by string) node.Vote {
 }
 func missing() node.Vote { return node.Vote{Verdict: node.Refused, Reason: node.Missing} }
 
-// attempt runs Acquire beside the test.
+// attempt is an Acquire running in the background.
 type attempt struct {
 	claim *quorum.Claim
 	res   quorum.Result
@@ -131,7 +133,7 @@ func acquire(ctx context.Context, e *quorum.Engine, req quorum.Request) *attempt
 	return a
 }
 
-// replyAndDrain lets every puppet answer what is still open, so that nothing is repeated.
+// replyAndDrain replies to all outstanding calls, so that nothing is retried, and drains the engine.
 func replyAndDrain(ps []*stubNode, e *quorum.Engine) {
 	for _, p := range ps {
 		p.mu.Lock()
@@ -148,7 +150,7 @@ func replyAndDrain(ps []*stubNode, e *quorum.Engine) {
 	e.Drain(context.Background())
 }
 
-// newMemEngine returns an engine over newMemEngine in memory.
+// newMemEngine returns an engine over in-memory nodes.
 func newMemEngine(n int) (ms []*memnode.Node, e *quorum.Engine) {
 	var nodes []node.Node
 	for i := range n {

@@ -5,11 +5,11 @@ import (
 	"errors"
 )
 
-// maxInflight is how many operations of each kind may be under way: acquires, releases, heartbeats of waiters, and removals
-// of tickets. More would only fill the nodes' queues, and it would look as if the nodes did not answer.
+// maxInflight bounds the operations in flight of each kind: acquires, releases, heartbeats and dequeues. More would
+// only fill the send queues and make healthy nodes appear unresponsive.
 const maxInflight = 512
 
-// limiter lets a crowd of callers in. The others wait until there is room, or until the limiter is closed.
+// limiter bounds the number of operations in flight. Each successful enter or tryEnter must be paired with a leave.
 type limiter struct {
 	slots  chan struct{}
 	closed <-chan struct{}
@@ -19,7 +19,7 @@ func newLimiter(closed <-chan struct{}) limiter {
 	return limiter{make(chan struct{}, maxInflight), closed}
 }
 
-// enter waits for room, which leave gives back. It returns false if ctx ends or the gate is closed first.
+// enter waits for a free slot. It returns false if ctx is done or the limiter is closed first.
 func (l limiter) enter(ctx context.Context) bool {
 	select {
 	case l.slots <- struct{}{}:
@@ -30,7 +30,7 @@ func (l limiter) enter(ctx context.Context) bool {
 	return false
 }
 
-// tryEnter is enter for callers that cannot wait.
+// tryEnter is like enter but does not block.
 func (l limiter) tryEnter() bool {
 	select {
 	case l.slots <- struct{}{}:
@@ -42,7 +42,7 @@ func (l limiter) tryEnter() bool {
 
 func (l limiter) leave() { <-l.slots }
 
-// notAdmitted returns the result of an operation that did not get through its gate.
+// notAdmitted returns the result of an operation that gave up waiting at a limiter.
 func (e *Engine) notAdmitted() Result {
 	r := e.newRound()
 	r.forceDecision(errors.New("not asked, as too many operations were under way: lock less at a time, or wait longer"))

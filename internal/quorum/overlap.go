@@ -7,8 +7,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// overlap decides whether the grants of a winning round count together. In a round that takes longer than span, one
-// node can grant, restart and leave quarantine before the next has seen the lock. Such a round is repeated until a
+// overlap decides whether the grants of a winning round count together. In a round that takes longer than maxRoundSpan,
+// one node can grant, restart and leave quarantine before the next has seen the lock. Such a round is repeated until a
 // majority has granted twice, which shows that they all held the lock when the last round began. Every round that fails
 // to show this adds a node to granted or follows a repair, so there are few. The zero value is ready to use.
 type overlap struct {

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	// maxRoundSpan is how long a round may take for its votes to count together. A node that has forgotten locks is silent
-	// until they have ended, and the other nodes know when that is. But they do not know a lease whose round is still
-	// under way. So their answers count only after the node has been silent for maxRoundSpan.
+	// maxRoundSpan is how long a round may take for its votes to count together. A node that has lost locks is
+	// quarantined until they expire. The other nodes know when that is, except for a round still in flight, so their
+	// replies count only once the quarantine has lasted maxRoundSpan.
 	maxRoundSpan = time.Second
 
-	// minCheckInterval is the pause before the nodes are asked again what they remember. Each further pause is twice as long.
+	// minCheckInterval is the initial delay between Check rounds. It doubles up to maxRoundSpan.
 	minCheckInterval = 3 * time.Millisecond
 
-	// maxTries is how often a node is asked before a quarantine is resolved without it, or copying is abandoned.
+	// maxTries is how many times a node is asked before a quarantine is resolved without it, or copying is abandoned.
 	maxTries = 3
 )
 
-// SetRestartGuard makes acquires use g: a node that may have forgotten locks is silent until Recall ends that. limit is how long
-// Recall waits for answers. Call SetRestartGuard before the first operation.
+// SetRestartGuard makes acquires use g, which quarantines nodes that may have lost locks. timeout applies to each round
+// of [Engine.ResolveQuarantine]. SetRestartGuard must be called before the first operation.
 func (e *Engine) SetRestartGuard(g *node.RestartGuard, timeout time.Duration) {
 	e.guard, e.checkTimeout = g, timeout
 	g.OnUnresolved = func() { e.ResolveQuarantine() }
 }
 
-// AwaitQuarantine waits until Recall is done, but no longer than limit. It returns false if ctx has ended.
+// AwaitQuarantine calls [Engine.ResolveQuarantine] and waits up to timeout for it. It returns false if ctx is done.
 func (e *Engine) AwaitQuarantine(ctx context.Context, timeout time.Duration) bool {
 	timer := e.getTimer(timeout)
 	defer e.putTimer(timer)
@@ -39,8 +39,9 @@ func (e *Engine) AwaitQuarantine(ctx context.Context, timeout time.Duration) boo
 	return ctx.Err() == nil
 }
 
-// ResolveQuarantine finds out how long silent nodes must stay silent, and tells them. It does this in the background, and closes
-// the channel when all of them that answer know it.
+// ResolveQuarantine determines in the background when each quarantine ends, and stores that on the quarantined node.
+// The channel is closed once no reachable node is unresolved. Concurrent calls share one run. A closed engine starts
+// none, and may return nil.
 func (e *Engine) ResolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -59,18 +60,20 @@ func (e *Engine) ResolveQuarantine() <-chan struct{} {
 	return e.resolved
 }
 
-// resolveQuarantines asks the nodes what they remember, and tells the silent ones how long they must stay silent. It repeats
-// this until all of them know. If a majority did not answer when it was told, it is told again, as new nodes are known
-// to be new only together.
+// resolveQuarantines runs Check rounds, each carrying the resolutions derived from the previous one, until none is
+// unresolved. Resolutions that a majority missed are resent, because new nodes can only be recognized as new together.
 //
-// If another client whose clock is ahead noticed the silence, this one cannot know how long it has lasted. So the
-// silence begins again, but only after a second or so: the other client needs that time to tell all nodes.
+// The age of a quarantine is unknown if a client whose clock is ahead detected it. Such a quarantine is restarted, but
+// only after about a second, which gives that client time to resolve it on all nodes.
 func (e *Engine) resolveQuarantines() {
 	resolutions := make([]node.Op, len(e.nodes))
 	for delay, incomplete := minCheckInterval, 0; ; {
 		start := e.clock.Now()
 		res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, func(i int) *node.Op {
-			return &node.Op{Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(), Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, RestartQuarantine: delay == maxRoundSpan}
+			return &node.Op{
+				Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(),
+				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, RestartQuarantine: delay == maxRoundSpan,
+			}
 		})
 		states := newRestartStates(res.Votes, e.clock.Since(start))
 		incomplete++
@@ -92,9 +95,12 @@ func (e *Engine) resolveQuarantines() {
 	}
 }
 
-// prepareResolutions sets told to what the next Check tells each node, after copying the long locks to it. It returns
-// how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their resolution.
-func (e *Engine) prepareResolutions(resolutions []node.Op, states restartStates, retried bool) (unresolved, decided, missed int) {
+// prepareResolutions fills resolutions with what the next Check sends to each node, after copying the long locks to it.
+// It returns how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their
+// resolution.
+func (e *Engine) prepareResolutions(
+	resolutions []node.Op, states restartStates, retried bool,
+) (unresolved, decided, missed int) {
 	for i, state := range states.nodes {
 		if state == nil && resolutions[i].Expected != "" {
 			missed++

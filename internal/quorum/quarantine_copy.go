@@ -7,12 +7,13 @@ import (
 )
 
 // copyLongLocks copies the long locks of every other node that has replied to node dst, whose quarantine is unresolved.
-// It returns false if it could not finish, or if another client is already copying. It skips a source that fails
-// if the others are enough witnesses.
+// It returns false if it could not finish, or if another client is already copying. It skips a source that fails as
+// long as the remaining informed nodes form a quorum.
 func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	stored := true
 	store := func(page *node.Page) bool {
-		stored = e.callNode(dst, &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}).Verdict == node.Granted
+		op := &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}
+		stored = e.callNode(dst, op).Verdict == node.Granted
 		return stored
 	}
 	var sources []int
@@ -72,7 +73,7 @@ func (e *Engine) callNode(i int, op *node.Op) (v node.Vote) {
 // voteChan is a node.Receiver for one call at a time. It must be buffered.
 type voteChan chan node.Vote
 
-// Reply delivers the vote.
+// Reply implements [node.Receiver].
 func (ch voteChan) Reply(c *node.Call) {
 	v, _ := c.Vote()
 	ch <- v

@@ -25,8 +25,8 @@ func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
 	return s
 }
 
-// remainingQuarantine returns how much longer node i, whose remainingQuarantine is unresolved, must not vote. It returns false if that
-// cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
+// remainingQuarantine returns how much longer node i, whose quarantine is unresolved, must not vote. It returns false
+// if that cannot be decided yet. retried means that the nodes without a reply were asked repeatedly.
 func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Duration, ok bool) {
 	if s.allNew() {
 		return 0, true
@@ -35,7 +35,8 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	if state.Age < s.took+maxRoundSpan { // the others may not have seen a round that was in flight
 		return 0, false
 	}
-	// This many witnesses intersect every quorum that included node i, even that of a client with one node more or less.
+	// This many informed nodes intersect every quorum that included node i, even that of a client with one node more or
+	// less.
 	informed, left := s.informedNodes()
 	enough := informed >= min(Size(n), n-1)
 	_, maxTTL := state.Record.Quarantine()
@@ -43,9 +44,9 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	case enough && state.Behind <= maxRoundSpan: // a clock that is behind expires locks early once it is corrected
 	case state.Age <= maxTTL:
 		return 0, false
-	case s.replies() < Size(n), s.replies() < n && !retried: // a missing node may be the only one that knows a long lock
+	case s.replies() < Size(n), s.replies() < n && !retried: // only a missing node may know of a long lock
 		return 0, false
-	case state.Behind > maxRoundSpan: // the clocks disagree, so Ago may be too large
+	case state.Behind > maxRoundSpan: // the clocks disagree, so Age may be too large
 		left = max(left, s.remainingLifetime(state.Age))
 	default:
 		left = s.remainingLifetime(state.Age)
@@ -79,8 +80,8 @@ func (s restartStates) informedNodes() (n int, left time.Duration) {
 	return n, left
 }
 
-// remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the locks of
-// clients whose WithMaxTTL exceeds the one that has been waited out.
+// remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the
+// locks of clients whose WithMaxTTL exceeds the one that has been waited out.
 func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration) {
 	for _, state := range s.nodes {
 		switch {

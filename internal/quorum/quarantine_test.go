@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// slowResolveNode is a node that is slow when it is told that it may vote. Just then the caller gives up.
+// slowResolveNode delays the Check that ends its quarantine, and cancels the caller at that moment.
 type slowResolveNode struct {
 	*memnode.Node
 	giveUp func()
@@ -31,7 +31,13 @@ func (n slowResolveNode) Put(c *node.Call) {
 func TestQuarantine_ResolvesDespiteCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
-		nodes := []node.Node{memnode.New("a", nodeTimeout), slowResolveNode{memnode.New("b", nodeTimeout), giveUp}, slowResolveNode{memnode.New("c", nodeTimeout), giveUp}}
+		nodes := []node.Node{
+			memnode.New("a", nodeTimeout),
+			slowResolveNode{
+				memnode.New("b", nodeTimeout), giveUp},
+			slowResolveNode{
+				memnode.New("c", nodeTimeout), giveUp},
+		}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), nodeTimeout)
 		if _, res := e.Acquire(ctx, request(t, "a")); !res.QuarantineEndsSoon() {

@@ -7,22 +7,23 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Release gives the claim back on every node that has it or may have it. If rest is above 0, the locks stay there for
-// that time, but without the claim. The release is won when a majority has nothing left of the claim. It is Refuted if
-// a majority did not have the claim before. If a node does not answer, the release is repeated in the background for as
-// long as the claim can exist there. When ctx ends, only the waiting ends.
+// Release releases the claim on every node that may have it. If minHold is positive, the locks remain for that long
+// without a holder. The round is won once a majority is free of the claim, and refuted if a majority did not have it.
+//
+// Unacknowledged releases are retried in the background for as long as the claim can exist on the node. Canceling ctx
+// ends only the wait.
 func (c *Claim) Release(ctx context.Context, minHold time.Duration) Result {
-	if c.engine.releases.enter(ctx) { // otherwise it is sent all the same
+	if c.engine.releases.enter(ctx) { // the release is sent even if it is not admitted
 		defer c.engine.releases.leave()
 	}
 	return c.sendRelease(minHold).wait(ctx, c.req.Timeout)
 }
 
-// ReleaseAsync gives the claim back like Release, but does not wait.
+// ReleaseAsync is like [Claim.Release] but does not wait.
 func (c *Claim) ReleaseAsync(minHold time.Duration) { c.sendRelease(minHold) }
 
-// sendRelease sends a release to every node where the claim has left something or still may. The others were never asked or
-// have refused, so they have nothing to give back, except for the copy of a long lock.
+// sendRelease sends a release to every node on which the claim has taken effect or still may. The others were never
+// contacted or have refused, and have nothing to release except the copy of a long lock.
 func (c *Claim) sendRelease(minHold time.Duration) *round {
 	r := c.engine.newRound()
 	c.mu.Lock()
@@ -30,9 +31,9 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 	c.mu.Unlock()
 	targets := 0
 	for i := range c.states {
-		if c.states[i].dropQueued() {
+		if untouched := c.states[i].dropQueued(); untouched {
 			r.presetAbsent(i)
-			if t := c.req.Ticket; c.held && t != nil && !t.New { // the acquire was not sent, so it did not remove the ticket
+			if t := c.req.Ticket; c.held && t != nil && !t.New { // an unsent acquire has not removed the ticket
 				c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), t)
 			}
 		} else {
@@ -46,7 +47,7 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 		targets = len(c.states)
 	}
 	c.engine.addInflight(targets)
-	if !c.held && c.req.Ticket != nil { // the waiter goes on waiting, but the nodes that granted have removed its ticket
+	if !c.held && c.req.Ticket != nil { // a rollback restores the ticket, which the granting nodes have removed
 		ticket := *c.req.Ticket
 		ticket.New = false
 		base.Ticket = &ticket
@@ -66,7 +67,7 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 	return r
 }
 
-// baseReleaseOp returns the release for nodes where no call is in doubt.
+// baseReleaseOp returns the release for nodes on which no call is in doubt.
 func (c *Claim) baseReleaseOp(minHold time.Duration) *node.Op {
 	op := c.newOp(node.Release, 0)
 	op.MinHold, op.Rollback = minHold, !c.held
@@ -74,19 +75,19 @@ func (c *Claim) baseReleaseOp(minHold time.Duration) *node.Op {
 	return op
 }
 
-// nodeRelease is the release of a claim on one node, until the node has answered.
+// nodeRelease is the release or rollback of a claim on one node. It lasts until the node acknowledges it.
 type nodeRelease struct {
 	claim      *Claim
 	node       int
-	round      *round    // counts the first answer; nil when the release is repeated
+	round      *round    // counts the first reply; nil for retries
 	began      time.Time // zero if it only removes a copy
-	holdUntil  time.Time // until then the locks stay, without the claim
-	expiresAt  time.Time // then the claim has expired there
-	unanswered bool      // the node has not answered the last release
-	lastTry    bool      // the engine ends, so this is the last release
+	holdUntil  time.Time // the end of the minimum hold
+	expiresAt  time.Time // when the claim expires on the node
+	unanswered bool      // the last try got no reply
+	lastTry    bool      // the engine is draining
 }
 
-// Reply looks at the node's answer, and repeats the release if something may be left.
+// Reply implements [node.Receiver]. It retries the release if part of the claim may remain.
 func (rel *nodeRelease) Reply(c *node.Call) {
 	e := rel.claim.engine
 	v := e.observeReply(c)
@@ -109,7 +110,7 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	switch {
 	case settled, rel.lastTry && v.Verdict == node.Unknown, e.isClosed():
 		e.EndOp()
-	case v.Verdict != node.Unknown: // the node has answered, but now the acquire is in doubt: leave a mark
+	case v.Verdict != node.Unknown: // the acquire has since become in doubt, so a tombstone is needed
 		rel.resend()
 	case !retries.add(rel):
 		rel.lastTry = true
@@ -128,8 +129,8 @@ func (rel *nodeRelease) releaseCopies() {
 	}
 }
 
-// isSettled reports whether nothing of the claim is left on the node, and nothing can still arrive. The node answers in
-// order. So all calls before this release have their answers by now, or will never get one.
+// isSettled reports whether the node is free of the claim and no call can still set it. Replies arrive in order, so
+// every call before this release has its reply by now or will never get one.
 func (rel *nodeRelease) isSettled(c *node.Call, v node.Vote) bool {
 	if v.Verdict == node.Unknown {
 		return false
@@ -139,8 +140,8 @@ func (rel *nodeRelease) isSettled(c *node.Call, v node.Vote) bool {
 	return inDoubt == 0 || soleSetterArrived || c.Op.TombstoneTTL > 0
 }
 
-// isExpired reports whether the claim has isExpired on the node. A frozen node may still execute a call when it wakes up,
-// and then the lock stays for a full TTL. So a call in doubt does not expire until the node answers.
+// isExpired reports whether the claim has expired on the node. A frozen node may execute a call when it resumes and
+// keep the lock for a full TTL, so a call in doubt does not expire until the node replies.
 func (rel *nodeRelease) isExpired(now time.Time) bool {
 	if now.Before(rel.expiresAt) {
 		return false
@@ -149,7 +150,6 @@ func (rel *nodeRelease) isExpired(now time.Time) bool {
 	return inDoubt == 0 || !rel.unanswered || rel.claim.foreign
 }
 
-// resend repeats the release.
 func (rel *nodeRelease) resend() {
 	op := rel.claim.releaseOp(rel.node, rel.claim.baseReleaseOp(max(0, time.Until(rel.holdUntil))))
 	rel.claim.engine.nodes[rel.node].Put(&node.Call{Op: op, Node: rel.node, To: rel})

@@ -7,23 +7,22 @@ import (
 )
 
 const (
-	// releaseRetryInterval is the time between two withdrawals from a node that does not answer.
+	// releaseRetryInterval is the delay between retries to one node.
 	releaseRetryInterval = 100 * time.Millisecond
-	// maxPendingReleases limits how many withdrawals are remembered for one node. Locks beyond that stay there until they expire.
+	// maxPendingReleases bounds the retry queue of one node. Locks beyond it are left to expire.
 	maxPendingReleases = 50_000
 )
 
-// releaseRetryQueue are the withdrawals to which one node has given no usable answer. Until it answers, it gets one of them at a
-// time. Then it gets the others too.
+// releaseRetryQueue holds the releases and rollbacks that one node has not acknowledged.
 type releaseRetryQueue struct {
 	mu         sync.Mutex
 	pending    []*nodeRelease
-	timer      *time.Timer // runs while there are debts
-	responsive bool        // the node has answered the last withdrawal
+	timer      *time.Timer // runs while pending is not empty
+	responsive bool        // the node acknowledged the last retry
 	closed     bool
 }
 
-// add remembers a withdrawal that was not answered. It returns false if the debts are closed.
+// add queues a release for retry. It returns false if the queue is closed.
 func (q *releaseRetryQueue) add(rel *nodeRelease) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -38,7 +37,7 @@ func (q *releaseRetryQueue) add(rel *nodeRelease) bool {
 	return true
 }
 
-// markResponsive notes that the node has markResponsive a repeated withdrawal.
+// markResponsive records that the node has acknowledged a retry.
 func (q *releaseRetryQueue) markResponsive() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -48,7 +47,7 @@ func (q *releaseRetryQueue) markResponsive() {
 	}
 }
 
-// scheduleRetry sets the timer. The caller holds mu.
+// scheduleRetry restarts the timer. The caller holds mu.
 func (q *releaseRetryQueue) scheduleRetry() {
 	if q.timer == nil {
 		q.timer = time.AfterFunc(releaseRetryInterval, q.retry)
@@ -57,7 +56,7 @@ func (q *releaseRetryQueue) scheduleRetry() {
 	}
 }
 
-// retry repeats withdrawals: one, or a crowd if the node answers.
+// retry resends one release as a probe, or a batch once the node responds.
 func (q *releaseRetryQueue) retry() {
 	q.mu.Lock()
 	q.dropExpired()
@@ -74,7 +73,7 @@ func (q *releaseRetryQueue) retry() {
 	resendAll(due)
 }
 
-// dropExpired drops withdrawals that have expired or are too many. The caller holds mu.
+// dropExpired drops the releases that have expired or exceed maxPendingReleases. The caller holds mu.
 func (q *releaseRetryQueue) dropExpired() {
 	now, kept := time.Now(), 0
 	q.pending = slices.DeleteFunc(q.pending, func(rel *nodeRelease) bool {
@@ -87,7 +86,7 @@ func (q *releaseRetryQueue) dropExpired() {
 	})
 }
 
-// close repeats all withdrawals. From then on, no more are remembered.
+// close resends all pending releases and rejects further ones.
 func (q *releaseRetryQueue) close() {
 	q.mu.Lock()
 	due := q.pending

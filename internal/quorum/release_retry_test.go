@@ -36,7 +36,7 @@ func TestReleaseRetry_ContinuesUntilAcknowledged(t *testing.T) {
 	})
 }
 
-// What a node has refused cannot come late. So when the TTL is over, there is nothing left to withdraw.
+// A call that got a reply cannot arrive late, so nothing is left to release after the TTL.
 func TestReleaseRetry_EndsWithTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
@@ -57,8 +57,8 @@ func TestReleaseRetry_EndsWithTTL(t *testing.T) {
 	})
 }
 
-// A node may freeze before it has read an acquire. When it wakes up long after the TTL, it grants the lock for another
-// TTL, unless the client takes it back.
+// A node may freeze before reading an acquire. When it resumes long after the TTL, it grants the lock for another TTL
+// unless the client rolls it back.
 func TestReleaseRetry_InDoubtOutlivesTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
@@ -78,42 +78,41 @@ func TestReleaseRetry_InDoubtOutlivesTTL(t *testing.T) {
 	})
 }
 
-// A node may answer everything with errors, because the client has no rights. Then it may have every lock, but only
-// until the TTL is over.
+// A node that replies only with errors, such as denied permissions, may have any of the locks, but only for the TTL.
 func TestReleaseRetry_DropsExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
 		if n := countPendingReleases(t, ps[0], e, 1000, time.Second); n < 990 {
-			t.Errorf("it owes %d of 1000 before they have expired", n)
+			t.Errorf("%d of 1000 releases pending before expiry", n)
 		}
 		ps, e = newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Failed(errors.New("NOPERM"), true) }
 		if n := countPendingReleases(t, ps[0], e, 1000, 11*time.Second); n > 0 {
-			t.Errorf("it owes %d that have expired", n)
+			t.Errorf("%d expired releases pending", n)
 		}
 	})
 }
 
-// Calls in doubt do not expire. So there is a limit for a node that never answers.
+// Calls in doubt never expire, so the queue of a node that never replies needs a bound.
 func TestReleaseRetry_QueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }
 		if n := countPendingReleases(t, ps[0], e, 51_000, time.Second); n != 50_000 {
-			t.Errorf("it owes %d", n)
+			t.Errorf("%d releases pending, want 50000", n)
 		}
 	})
 }
 
-// However many withdrawals are left, the node gets one at a time until it answers, and then all.
+// A node gets one release at a time until it replies, and then all the others.
 func TestReleaseRetry_ProbesUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
 		var up atomic.Bool
 		ps[0].reply = downAfterAcquire(&up)
-		const owed = 3000
-		for i := range owed {
+		const pending = 3000
+		for i := range pending {
 			acquire(t.Context(), e, request(t, fmt.Sprint(i)))
 		}
 		before := len(ps[0].asked())
@@ -126,15 +125,15 @@ func TestReleaseRetry_ProbesUnresponsiveNode(t *testing.T) {
 		up.Store(true)
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if n := len(ps[0].asked()) - before; n != owed {
-			t.Errorf("once it answered, %d of %d were withdrawn", n, owed)
+		if n := len(ps[0].asked()) - before; n != pending {
+			t.Errorf("once it answered, %d of %d were released", n, pending)
 		}
 		e.Drain(t.Context())
 	})
 }
 
-// countPendingReleases returns how many withdrawals are remembered for the node, some time after this many acquires. Drain repeats each
-// of them twice, as they fail.
+// countPendingReleases returns the length of the node's retry queue some time after the given number of acquires. Drain
+// sends each failing release twice.
 func countPendingReleases(t *testing.T, p *stubNode, e *quorum.Engine, acquires int, after time.Duration) int {
 	t.Helper()
 	req := request(t, "a")

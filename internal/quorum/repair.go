@@ -6,8 +6,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// NeedsRepair reports whether a node has answered that it does not have the claim, or has not voted, and was not repaired
-// since. An extension may repair it.
+// NeedsRepair reports whether a node has lost the claim, refused it or abstained, and has not been repaired since. An
+// extension may repair it.
 func (c *Claim) NeedsRepair() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -17,7 +17,7 @@ func (c *Claim) NeedsRepair() bool {
 	})
 }
 
-// repairNode sets the claim on node i again. It does nothing while the last call that sets the lock there has no answer.
+// repairNode restores the claim on node i, unless an acquire or repair is still in flight there. The caller holds mu.
 func (c *Claim) repairNode(i int, op *node.Op) {
 	s := &c.states[i]
 	if _, answered := s.last.Vote(); !answered {
@@ -28,15 +28,16 @@ func (c *Claim) repairNode(i int, op *node.Op) {
 	c.engine.nodes[i].Put(s.last)
 }
 
-// reconcileNode cleans up on node i, whose answer to the last acquire was v, unless it has granted the final slot. It removes
-// the ticket. In a semaphore, it also repairs the claim: this moves another slot to the final one, or gives it back.
-// The repair takes the final slot on nodes that had refused, too. As long as the nodes differ about which slots are
-// free, the next caller hardly finds one that a majority grants. The caller holds mu.
+// reconcileNode brings node i, whose reply to the last acquire was v, in line with the held claim. Unless the node
+// granted the final slot, it removes the ticket and, for a semaphore, sends a repair, which moves any other slot to the
+// final one or frees it. Nodes that refused are repaired too, because callers rarely find a slot with a majority while
+// the nodes disagree on which are free. The caller holds mu.
 func (c *Claim) reconcileNode(i int, v node.Vote) {
 	if v.Verdict == node.Granted && v.Slot == c.slot {
 		return
 	}
-	if _, setters := c.states[i].countSetters(); c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
+	_, setters := c.states[i].countSetters()
+	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
 		c.repairNode(i, c.newOp(node.Repair, c.longestTTL))
 	}
 	if c.req.Ticket != nil {

@@ -12,23 +12,23 @@ import (
 type Result struct {
 	Tally
 	Votes       []node.Vote   // by node; nil if the round was won
-	Interrupted bool          // the call ended before the round was decided
-	Late        bool          // a majority granted, but too late
-	Scattered   bool          // a majority granted permits of a semaphore, but in different slots: it is not full
-	Younger     bool          // of a lost acquire: an older one had some of the nodes
-	RoundTrip   time.Duration // of a lost acquire: how long the votes of its first round took
-	Start       drift.Instant // of an acquire or extension that was won: when it began, before the first message
-	Validity    time.Duration // how long the lease is valid from Start on
-	Remaining   time.Duration // how long it is valid from now on
+	Interrupted bool          // the caller gave up before the round was decided
+	Late        bool          // a majority granted, but no validity remains
+	Scattered   bool          // a majority granted different slots, so the semaphore is not full
+	Younger     bool          // failed acquire: an older attempt held some of the nodes
+	RoundTrip   time.Duration // failed acquire: how long the votes of its first round took
+	Start       drift.Instant // successful acquire or extension: the time just before its first message
+	Validity    time.Duration // of the lease, measured from Start
+	Remaining   time.Duration // the validity left when the result was returned
 
 	calls   []node.Call
 	stalled time.Duration // how long the round went on after its last usable vote
 }
 
-// Vote returns what node i has answered so far, even if the round was won. It returns false if there is no answer.
+// Vote returns the reply of node i, even if the round was won, or false if there is none yet.
 func (r Result) Vote(i int) (node.Vote, bool) { return r.calls[i].Vote() }
 
-// QuarantineEndsSoon reports whether too few nodes voted, but enough may do so once Engine.Recall is done.
+// QuarantineEndsSoon reports whether too few nodes voted, but enough may after [Engine.ResolveQuarantine].
 func (r Result) QuarantineEndsSoon() bool {
 	return r.Unreachable() && slices.ContainsFunc(r.Votes, func(v node.Vote) bool { return v.VotesSoon })
 }
@@ -49,7 +49,7 @@ func (r *round) result() Result {
 	return res
 }
 
-// votes returns every node's answer so far.
+// votes returns the votes so far, with noReplyErr for the nodes that have not replied.
 func (r *round) votes(noReplyErr error) []node.Vote {
 	votes := make([]node.Vote, len(r.calls))
 	for i := range r.calls {

@@ -2,16 +2,21 @@ package quorum
 
 import "github.com/redquorum/locks/internal/node"
 
-// nodeState is what a node may have of a claim.
+// rollBack undoes a failed attempt without waiting. It is the release of a claim that was never held, which also
+// restores the waiter's ticket.
+func (c *Claim) rollBack() { c.sendRelease(0) }
+
+// nodeState tracks the calls that may have set a claim's lock on one node, and thus what a rollback or release must
+// undo.
 type nodeState struct {
-	last    *node.Call   // the last call that sets the lock there: an acquire or a repair
-	earlier []*node.Call // calls before it that had no answer yet when it was sent
-	wasSet  bool         // an earlier call with an answer has set the lock
-	inDoubt int          // how many earlier calls got no answer and may still set the lock
-	lost    bool         // the node has answered an extension that it does not have the claim
+	last    *node.Call   // the most recent acquire or repair
+	earlier []*node.Call // calls that were still in flight when last was sent
+	wasSet  bool         // an earlier call was granted
+	inDoubt int          // earlier calls that ended without a reply and may still set the lock
+	lost    bool         // an extension found the claim missing
 }
 
-// calls yields the calls that have set the lock or still may, in order.
+// calls yields the earlier calls and then the last one.
 func (s *nodeState) calls(yield func(*node.Call) bool) {
 	for _, c := range s.earlier {
 		if !yield(c) {
@@ -21,7 +26,7 @@ func (s *nodeState) calls(yield func(*node.Call) bool) {
 	yield(s.last)
 }
 
-// addCall makes call the last one, and remembers what the calls before it may have left.
+// addCall makes call the last one, and folds the completed calls before it into wasSet and inDoubt.
 func (s *nodeState) addCall(call *node.Call) {
 	earlier := s.earlier[:0]
 	for c := range s.calls {
@@ -37,9 +42,8 @@ func (s *nodeState) addCall(call *node.Call) {
 	s.last, s.earlier = call, earlier
 }
 
-// dropQueued reports whether the node has nothing of the claim, and will get nothing later. It takes back calls that are
-// still queued.
-func (s *nodeState) dropQueued() bool {
+// dropQueued cancels the unsent calls, and reports whether the node neither has the claim nor can still get it.
+func (s *nodeState) dropQueued() (untouched bool) {
 	for call := range s.calls {
 		call.Drop()
 	}
@@ -47,8 +51,7 @@ func (s *nodeState) dropQueued() bool {
 	return setters == 0
 }
 
-// countSetters returns how many calls got no answer and may still set the lock (doubts). It also returns how many have set it
-// or still may, with or without an answer (setters).
+// countSetters returns how many calls are in doubt, and how many, including those, have set the lock or still may.
 func (s *nodeState) countSetters() (inDoubt, setters int) {
 	inDoubt, setters = s.inDoubt, s.inDoubt
 	if s.wasSet {
@@ -71,9 +74,8 @@ func (s *nodeState) countSetters() (inDoubt, setters int) {
 	return inDoubt, setters
 }
 
-// releaseOp returns the release for node i. If a call that sets the lock may still arrive, the release leaves a mark.
-// But if this is the only such call, and the release finds its lock, the call has arrived and there is no need for the
-// mark.
+// releaseOp returns the release for node i. It leaves a tombstone if a call that sets the lock may still arrive. If
+// only one call could have set the lock, finding the lock proves that it has arrived, and the node omits the tombstone.
 func (c *Claim) releaseOp(i int, base *node.Op) *node.Op {
 	inDoubt, setters := c.states[i].countSetters()
 	if inDoubt == 0 {

@@ -11,7 +11,6 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// A lost round is withdrawn only where it has left something, or may have.
 func TestRollback_ReachesOnlyAffectedNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(7)
@@ -22,7 +21,7 @@ func TestRollback_ReachesOnlyAffectedNodes(t *testing.T) {
 		ps[2].answer(0, node.Unanswered(errors.New("reset")))
 		ps[3].answer(0, node.NotSent(errors.New("refused")))
 		ps[4].answer(0, node.Failed(errors.New("MISCONF"), false))
-		time.Sleep(5 * nodeTimeout) // node 5 got the acquire and is silent, node 6 still has it in its queue
+		time.Sleep(5 * nodeTimeout) // node 5 never replies to the acquire; node 6 still has it queued
 		synctest.Wait()
 		if !a.done || a.res.Won() {
 			t.Fatalf("%+v", a)
@@ -38,14 +37,14 @@ func TestRollback_ReachesOnlyAffectedNodes(t *testing.T) {
 		}
 		for i, want := range map[int]time.Duration{0: 0, 2: 10 * time.Second, 4: 0, 5: 0} {
 			if op := ps[i].op(1); op.TombstoneTTL != want || op.Holder != "a" {
-				t.Errorf("node %d: release %+v, want a mark of %v: only what was sent in vain can arrive late", i, op, want)
+				t.Errorf("node %d: release %+v, want a tombstone of %v: only a call in doubt can arrive late", i, op, want)
 			}
 		}
 		replyAndDrain(ps, e)
 	})
 }
 
-// Whether a withdrawal is settled depends on what may still arrive.
+// Whether a release is settled depends on which calls may still arrive.
 func TestRollback_TombstonesCallsInDoubt(t *testing.T) {
 	lost := node.Unanswered(errors.New("reset"))
 	for _, tt := range []struct {
@@ -73,7 +72,7 @@ func TestRollback_TombstonesCallsInDoubt(t *testing.T) {
 					a.claim.ReleaseAsync(0)
 				}
 			} else {
-				cancel() // withdraws at once
+				cancel() // rolls back immediately
 				synctest.Wait()
 				ps[0].answer(0, tt.late)
 			}
@@ -88,7 +87,7 @@ func TestRollback_TombstonesCallsInDoubt(t *testing.T) {
 				tombstones = append(tombstones, ps[0].op(i).TombstoneTTL > 0)
 			}
 			if !slices.Equal(tombstones, tt.tombstones) {
-				t.Errorf("%s: releases with marks %v, want %v", tt.name, tombstones, tt.tombstones)
+				t.Errorf("%s: releases with tombstones %v, want %v", tt.name, tombstones, tt.tombstones)
 			}
 		})
 	}

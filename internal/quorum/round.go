@@ -10,8 +10,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// round is one operation on all nodes. The nodes' own goroutines count the votes (Reply). So a round needs no
-// goroutine, and a slow node costs none: see "Fan-out" in docs/algorithm.md.
+// round is one operation on all nodes. Votes are counted on the nodes' goroutines, so a round needs none of its own,
+// however slow a node is. See "Fan-out" in docs/algorithm.md.
 type round struct {
 	engine  *Engine
 	calls   []node.Call   // by node
@@ -20,14 +20,14 @@ type round struct {
 
 	mu         sync.Mutex
 	tally      Tally
-	awaitAll   bool          // it is decided only when all nodes have answered
+	awaitAll   bool          // decide only when every node has replied
 	decided    chan struct{} // closed when votes no longer count
-	noReplyErr error         // the error of nodes that have not answered
-	elapsed    time.Duration // how much of the limit had passed before anybody waited
+	noReplyErr error         // reported for nodes that have not replied
+	elapsed    time.Duration // the part of the timeout that passed before wait was called
 	lastVote   time.Time     // when the last usable vote arrived; only kept after a refusal
 }
 
-// ErrNotAwaited is the error of a node that had not answered when the round was decided.
+// ErrNotAwaited is the error of a node that had not replied when the round was decided.
 var ErrNotAwaited = errors.New("its answer was not needed")
 
 func (e *Engine) newRound() *round { return new(e.makeRound()) }
@@ -35,35 +35,36 @@ func (e *Engine) newRound() *round { return new(e.makeRound()) }
 // makeRound is newRound for a round that is part of a larger allocation.
 func (e *Engine) makeRound() round {
 	n := len(e.nodes)
-	return round{engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), noReplyErr: ErrNotAwaited}
+	return round{
+		engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), noReplyErr: ErrNotAwaited,
+	}
 }
 
-// send sends op to node i. The answer goes to the receiver to.
+// send sends op to n, which is node i, and directs the reply to the given receiver.
 func (r *round) send(n node.Node, i int, op *node.Op, to node.Receiver) {
 	r.calls[i].Op, r.calls[i].Node, r.calls[i].To = op, i, to
 	n.Put(&r.calls[i])
 }
 
-// presetGranted counts node i as granted without asking it, as there is nothing to do.
+// presetGranted counts node i as granted without contacting it.
 func (r *round) presetGranted(i int) {
 	r.calls[i].Preset(node.Vote{Verdict: node.Granted})
 	r.countVote(node.Granted)
 }
 
-// presetAbsent counts node i as one that has nothing to give back, without asking it.
+// presetAbsent counts node i as having nothing to release, without contacting it.
 func (r *round) presetAbsent(i int) {
 	r.calls[i].Preset(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Unsent})
 	r.countAbsent()
 }
 
-// dropQueued takes back the calls that were not sent yet.
+// dropQueued cancels the calls that have not been sent yet.
 func (r *round) dropQueued() {
 	for i := range r.calls {
 		r.calls[i].Drop()
 	}
 }
 
-// isDecided reports whether the round is decided.
 func (r *round) isDecided() bool {
 	select {
 	case <-r.decided:
@@ -73,22 +74,22 @@ func (r *round) isDecided() bool {
 	}
 }
 
-// isWon reports whether the round is isWon, even if it took too long.
+// isWon reports whether a majority has granted, however late.
 func (r *round) isWon() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.tally.Outcome() == Won
 }
 
-// Reply counts the answer of one node. The node calls it.
+// Reply implements [node.Receiver].
 func (r *round) Reply(c *node.Call) {
 	r.countVote(r.engine.observeReply(c).Verdict)
 }
 
-// countVote adds the vote of a node. Each node votes once.
+// countVote adds a node's vote. Each node votes once.
 func (r *round) countVote(v node.Verdict) { r.updateTally(func(t *Tally) { t.Add(v) }) }
 
-// countAbsent adds the vote of a node that has nothing to give back.
+// countAbsent adds the vote of a node that has nothing to release.
 func (r *round) countAbsent() { r.updateTally((*Tally).AddAbsent) }
 
 func (r *round) updateTally(vote func(t *Tally)) {
@@ -110,12 +111,12 @@ func (r *round) updateTally(vote func(t *Tally)) {
 	}
 }
 
-// connectTimeoutFactor is how many times longer a round waits if a connection has to be made. This takes several steps, and each
-// may take the full limit.
+// connectTimeoutFactor multiplies the timeout of a round that waits for a new connection. A handshake takes several
+// round trips, each of which may use the full timeout.
 const connectTimeoutFactor = 4
 
-// wait returns when the round is decided, when limit has passed, or when ctx ends. If a connection has to be made, it
-// waits a few times longer than limit. Nodes that have not answered by then count as unknown.
+// wait blocks until the round is decided, it times out, or ctx is done. Nodes that have not replied by then count as
+// unknown. The timeout is longer while a node is connecting.
 func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	if r.isDecided() {
 		return r.result() // no timer needed
@@ -130,7 +131,8 @@ func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	case r.isDecided():
 	case ctx.Err() == nil:
 		r.markUnresponsive()
-		r.forceDecision(fmt.Errorf("no answer within %v: check the master, or raise the node timeout if it is far away", timeout))
+		r.forceDecision(fmt.Errorf(
+			"no answer within %v: check the master, or raise the node timeout if it is far away", timeout))
 	default:
 		r.forceDecision(errors.New("no answer before the call ended"))
 		res := r.result()
@@ -140,7 +142,7 @@ func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	return r.result()
 }
 
-// awaitDecision waits until the round is decided, the timer fires, or ctx ends. It reports whether the timer fired.
+// awaitDecision waits until the round is decided, the timer fires, or ctx is done. It reports whether the timer fired.
 func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timedOut bool) {
 	select {
 	case <-r.decided:
@@ -151,7 +153,7 @@ func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timedOut 
 	return false
 }
 
-// isConnecting reports whether a call had to wait for a connection, and has no answer yet.
+// isConnecting reports whether a call is still waiting for a new connection or its first reply.
 func (r *round) isConnecting() bool {
 	for i := range r.calls {
 		if r.calls[i].Connecting() {
@@ -170,7 +172,7 @@ func (r *round) markUnresponsive() {
 	}
 }
 
-// forceDecision counts all nodes that have not answered as unknown, and notes why.
+// forceDecision decides the round by counting all outstanding votes as unknown, with the given cause.
 func (r *round) forceDecision(cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,8 +189,8 @@ func (r *round) forceDecisionLocked(cause error) {
 	close(r.decided)
 }
 
-// startRound sends op to every node, in order, and returns the round that counts the answers. Nodes marked in done count as
-// granted, and are not asked. If one call fails, the others go on.
+// startRound sends op to every node, in order. Nodes marked in done are skipped and count as granted. A failed call
+// does not cancel the others.
 func (e *Engine) startRound(op *node.Op, done []bool) *round {
 	r := e.newRound()
 	for i, n := range e.nodes {

@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
-// chanNode is a node whose goroutine answers, like that of a lane.
+// chanNode replies from its own goroutine, as a real node does.
 type chanNode chan *node.Call
 
 func (s chanNode) Put(c *node.Call) { s <- c }
@@ -41,8 +41,8 @@ func (f forwarder) Reply(c *node.Call) {
 	f <- v.Verdict
 }
 
-// BenchmarkFanOut compares two ways to count the votes of a round. Either the goroutines that serve the nodes do it, or
-// an errgroup with a goroutine for each node. docs/algorithm.md says why we do the first.
+// BenchmarkFanOut compares counting votes on the nodes' goroutines with an errgroup that starts a goroutine for each
+// call. See "Fan-out" in docs/algorithm.md.
 func BenchmarkFanOut(b *testing.B) {
 	for _, n := range []int{3, 5} {
 		nodes := make([]node.Node, n)

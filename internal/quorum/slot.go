@@ -8,9 +8,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// agreeOnSlot finds a slot that a majority grants. If several callers come at the same time, the nodes may have granted
-// them different slots. Then it asks for each of these slots in turn, with at most as many rounds as there are nodes.
-// It also tries slots that slower nodes have granted in the meantime.
+// agreeOnSlot finds a semaphore slot that a majority grants. Under contention the nodes may grant different slots. It
+// then requests each of them in turn, including those from late replies, in at most as many rounds as there are nodes.
 func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
 	slot, nodes := mostGrantedSlot(&first.round, nil)
 	if nodes >= Size(len(c.states)) {
@@ -33,7 +32,8 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 			return a, res
 		}
 		tried = append(tried, slot)
-		if slot, nodes = mostGrantedSlot(&first.round, tried); nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
+		slot, nodes = mostGrantedSlot(&first.round, tried)
+		if nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
 			break
 		}
 	}
@@ -41,7 +41,7 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 	return a, res
 }
 
-// mostGrantedSlot returns the slot that most nodes have granted and that was not tried yet, and the number of these nodes.
+// mostGrantedSlot returns the untried slot with the most grants in r, and the number of those grants.
 func mostGrantedSlot(r *round, tried []int) (slot, nodes int) {
 	granted := map[int]int{}
 	for i := range r.calls {
@@ -55,8 +55,8 @@ func mostGrantedSlot(r *round, tried []int) (slot, nodes int) {
 	return slot, nodes
 }
 
-// effectiveVerdict returns what an answer counts as. A granted slot does not count if an earlier acquire is in doubt on this
-// node. That one asked for another slot. It may still arrive, and would move the grant there (I2).
+// effectiveVerdict returns how v counts in the tally. A granted slot does not count while an earlier acquire is in
+// doubt on that node: it requested another slot, and would move the grant there if it still arrived (I2).
 func (c *Claim) effectiveVerdict(call *node.Call, v node.Vote) node.Verdict {
 	if c.req.Primitive != node.Semaphore || v.Verdict != node.Granted {
 		return v.Verdict

@@ -1,5 +1,3 @@
-// Package quorum runs one operation on all nodes, decides by majority, and withdraws what must not stay. It knows
-// nothing about Redis or about the callers: only nodes, votes and holders.
 package quorum
 
 import "github.com/redquorum/locks/internal/node"
@@ -14,8 +12,8 @@ const (
 	Lost            // a majority can no longer grant
 )
 
-// Size returns how many of n nodes are a majority: ⌊n/2⌋+1. Two majorities always share a node. n counts the configured
-// nodes, not those that answer.
+// Size returns the quorum size for n nodes, ⌊n/2⌋+1, so that any two quorums intersect. n counts the configured nodes,
+// not the reachable ones.
 func Size(n int) int { return n/2 + 1 }
 
 // HasMajority reports whether a majority of the nodes is marked.
@@ -51,12 +49,12 @@ func (t *Tally) Add(v node.Verdict) {
 	}
 }
 
-// AddAbsent counts a node that never had what the round gives back. It helps to win like a node that has granted, as
-// the lock is free there. But like a node that has refused, it does not show that the holder had the lock.
+// AddAbsent counts a node that never had the lock being released. Like a grant, it helps to win, since the lock is free
+// there. Like a refusal, it is no evidence that the holder had the lock.
 func (t *Tally) AddAbsent() { t.absent++ }
 
-// Outcome returns Won as soon as a majority has granted, and Lost as soon as this is no longer possible. Absent nodes
-// help to win, but only when the round can no longer become Refuted.
+// Outcome returns [Won] as soon as a majority has granted, and [Lost] as soon as that is impossible. Absent nodes help
+// to win only once the round can no longer be refuted.
 func (t Tally) Outcome() Outcome {
 	q := Size(t.n)
 	switch {
@@ -69,16 +67,16 @@ func (t Tally) Outcome() Outcome {
 	}
 }
 
-// Unreachable reports whether so many nodes gave no usable answer that the others are no majority. This tells an outage
-// from a lock that somebody else has (I7).
+// Unreachable reports whether too many votes are unknown for the rest to form a quorum. It distinguishes an outage from
+// contention (I7).
 func (t Tally) Unreachable() bool { return t.beyondMinority(t.unknown) }
 
 // Refuted reports whether so many nodes refused or were absent that no majority can have granted, whatever the others
 // say. This proves that a lease is lost. Unknown votes never do.
 func (t Tally) Refuted() bool { return t.beyondMinority(t.refused + t.absent) }
 
-// Settled reports whether further votes cannot change the result. A win is settled at once. A loss is settled when it
-// is clear whether it is Unreachable, Refuted or neither.
+// Settled reports whether further votes cannot change the result. A win is settled immediately, and a loss once
+// [Tally.Unreachable] and [Tally.Refuted] are final.
 func (t Tally) Settled() bool {
 	switch {
 	case t.Outcome() == Won, t.Unreachable(), t.Refuted(), t.outstanding() == 0:

@@ -8,10 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// absent marks a node that has nothing to give back and is not asked.
+// absent marks a node that has nothing to release and is not contacted.
 const absent = node.Verdict(9)
 
-// referenceTally judges a round in the simplest way: it tries all votes that can still come.
+// referenceTally decides a round by enumerating all votes that can still arrive.
 type referenceTally struct{ votes []node.Verdict } // of the nodes that have voted
 
 func count(votes []node.Verdict, v node.Verdict) (n int) {

@@ -7,15 +7,16 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Enqueue stores the request's ticket, or its heartbeat, on every node. It returns the answers when a majority has
-// accepted it, or no longer can. Nodes that have not answered by then are unknown.
+// Enqueue stores or renews the request's ticket on every node. It returns once a majority has accepted it or no longer
+// can. The result always has the votes; outstanding ones are unknown.
 func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 	share, ok := e.heartbeats.enter(ctx, &req)
 	if !ok {
 		return e.notAdmitted()
 	}
 	defer e.heartbeats.leave(share)
-	r := e.startRound(&node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}, nil)
+	op := &node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}
+	r := e.startRound(op, nil)
 	res := r.wait(ctx, req.Timeout)
 	res.Votes = r.votes(ErrNotAwaited)
 	return res
@@ -24,12 +25,13 @@ func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 // maxRenewals is how many tickets one script renews, which keeps it below a millisecond.
 const maxRenewals = 500
 
-// RenewTickets sends heartbeats for one or more settled tickets, which must be sorted by number. It does not block. wait
-// gives each script its own timeout, and returns the result of the first that fails, or of the last.
+// RenewTickets sends heartbeats for one or more settled tickets, which must be sorted by number. It does not block.
+// wait gives each script its own timeout, and returns the result of the first that fails, or of the last.
 func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() Result) {
 	var rounds []*round
 	for batch := range slices.Chunk(tickets, max(1, maxRenewals/len(req.Keys))) {
-		rounds = append(rounds, e.startRound(&node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}, nil))
+		op := &node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}
+		rounds = append(rounds, e.startRound(op, nil))
 	}
 	return func() (res Result) {
 		for _, r := range rounds {
@@ -53,8 +55,8 @@ func (e *Engine) DequeueAt(i int, req Request) {
 	e.sendDequeue(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
 }
 
-// sendDequeue removes a ticket from node i as soon as there is room. It does not wait. A ticket that stays dies without
-// heartbeats. So Drain waits for removals that have begun, and not for the crowd behind them.
+// sendDequeue removes a ticket from node i as soon as the limiter allows. It does not block. An abandoned ticket
+// expires by itself, so Drain waits only for the dequeues already admitted.
 func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {
 	op.Ticket = ticket
 	call := &node.Call{Op: op, Node: i, To: dequeueReceiver{e}}
@@ -72,10 +74,10 @@ func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {
 	}()
 }
 
-// dequeueReceiver receives the answer to the removal of a ticket.
+// dequeueReceiver ends a dequeue, whatever the reply.
 type dequeueReceiver struct{ engine *Engine }
 
-// Reply notes that the removal is over, whatever the answer.
+// Reply implements [node.Receiver].
 func (d dequeueReceiver) Reply(c *node.Call) {
 	d.engine.dequeues[c.Node].leave()
 	d.engine.EndOp()

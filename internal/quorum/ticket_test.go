@@ -10,7 +10,6 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// If thousands wait or leave together, a node gets no more operations at a time than it can answer soon.
 func TestTickets_BoundedInFlight(t *testing.T) {
 	const waiters = 2000
 	for kind, f := range map[node.Kind]func(e *quorum.Engine, req quorum.Request){

@@ -15,8 +15,8 @@ const (
 	maxTokenSpread = 10 * time.Millisecond
 )
 
-// agreeOnToken finds a token that a majority gives to this holder alone, and that is no lower than any number that the
-// acquire has drawn (I3). If a majority has drawn the highest number, that is the token. Otherwise it takes a raise.
+// agreeOnToken finds a token that a majority grants to this holder alone, and that is at least every number drawn by
+// the acquire (I3). If a majority drew the highest number, that is the token. Otherwise a Raise round is needed.
 func (c *Claim) agreeOnToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
 	e := c.engine
 	token, agreed := highestNumber(acquired)
@@ -69,8 +69,8 @@ func highestNumber(acquired *round) (number int64, nodes []bool) {
 	return number, nodes
 }
 
-// highestBid returns the highest counter that was the reason to refuse a raise, or 0 if there was none. It also returns
-// how many other holders these nodes know.
+// highestBid returns the highest counter for which a raise was refused, or 0, and the largest number of other holders
+// that the refusing nodes report.
 func highestBid(votes []node.Vote) (counter int64, others int32) {
 	for _, v := range votes {
 		if v.Reason == node.Outbid {

@@ -71,8 +71,7 @@ func TestToken_RaisedOnlyWhileHeld(t *testing.T) {
 	})
 }
 
-// If somebody else has brought a counter to the same token, it does not count. Otherwise two holders would get one
-// token.
+// A counter that another holder has raised to the same value must not count, or both would get the same token.
 func TestToken_RejectsDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(3)
@@ -118,11 +117,14 @@ func TestToken_RaiseIsCancelable(t *testing.T) {
 	})
 }
 
-// Messages come in random order, the masters' counters differ, and the clients' clocks are wrong. Still tokens increase
-// in the order of the grants, and no token is given twice (I3). The test also checks that there is one holder at a time
-// (I1).
+// Despite reordered messages, diverging counters and skewed clocks, tokens strictly increase in grant order (I3) and
+// mutual exclusion holds (I1).
 func TestToken_IncreasesUnderRandomSchedules(t *testing.T) {
-	for seed := range uint64(300) { // make sim plays many more
+	seeds := uint64(300) // make sim runs many more
+	if testing.Short() {
+		seeds = 10
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) { runSchedule(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

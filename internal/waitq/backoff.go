@@ -35,8 +35,8 @@ func (b Backoff) OutageDelay(failures int, rand drift.Rand) time.Duration {
 // probably died with some of the votes.
 const maxQuickRetries = 7
 
-// splitDelay returns the delay after that many consecutive split votes. The oldest attempt retries as soon as the others
-// have rolled back, and these wait twice as long. The jitter doubles each time.
+// splitDelay returns the delay after that many consecutive split votes. The oldest attempt retries as soon as the
+// others have rolled back, and these wait twice as long. The jitter doubles each time.
 func splitDelay(splits int, last quorum.Result, rand drift.Rand) time.Duration {
 	delay := last.RoundTrip
 	if last.Younger {
@@ -45,8 +45,8 @@ func splitDelay(splits int, last quorum.Result, rand drift.Rand) time.Duration {
 	return delay + rand.Below(time.Millisecond<<min(splits, maxQuickRetries-1))
 }
 
-// TryDelay is splitDelay for a try. Callers that got no vote back off exponentially, so that the few that did can find a
-// winner however many callers there are.
+// TryDelay returns the delay after a split vote for a caller that does not wait. Callers that got no vote back off
+// exponentially, so that the few that did can find a winner however many callers there are.
 func TryDelay(attempt int, res quorum.Result, rand drift.Rand) time.Duration {
 	delay := splitDelay(attempt, res, rand)
 	if res.Granted() > 0 {
@@ -56,8 +56,8 @@ func TryDelay(attempt int, res quorum.Result, rand drift.Rand) time.Duration {
 	return delay + backoff + rand.Below(backoff+1)
 }
 
-// freeIn is the time until a majority of the masters could be free: their holds have ended, and so have the
-// reservations of those ahead in line. It is negative if this is not known.
+// freeIn returns the time until a majority of the masters could be free: their holds have ended, and so have the
+// reservations of the waiters ahead. It is negative if this is not known.
 func freeIn(res quorum.Result) time.Duration {
 	if res.Scattered {
 		return -1

@@ -66,7 +66,7 @@ func (l *localQueues) leave(q *localQueue) {
 	}
 }
 
-// TakeTurn blocks until the waiter may make an attempt. It returns false if ctx has ended or the client is closed.
+// TakeTurn blocks until the waiter may make an attempt. It returns false if ctx is done or the client is closed.
 func (w *Waiter) TakeTurn(ctx context.Context) bool {
 	closed := w.manager.config.Closed
 	if !w.hasTurn {

@@ -86,12 +86,15 @@ func (n *notifier) add(id string, w *wakeup) {
 func (n *notifier) subscribe() {
 	for i, master := range n.config.Engine.Nodes() {
 		s := &subscription{}
-		s.stop = master.Listen(n.channel, func(id string) { n.onMessage(i, id) }, func(err error) { n.onSubscriptionState(s, i, err) })
+		s.stop = master.Listen(n.channel,
+			func(id string) { n.onMessage(i, id) },
+			func(err error) { n.onSubscriptionState(s, i, err) })
 		n.subscriptions = append(n.subscriptions, s)
 	}
 }
 
-// onMessage delivers a wake-up. If the waiter has left, the master still has its ticket, and removing it wakes the next.
+// onMessage delivers a wake-up. If the waiter has left, the master still has its ticket, and removing it wakes the
+// next.
 func (n *notifier) onMessage(master int, id string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

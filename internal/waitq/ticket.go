@@ -30,8 +30,8 @@ func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
 	return isFree(res)
 }
 
-// heartbeat renews the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which would
-// only block the masters that it reaches. The waiter keeps its number.
+// heartbeat renews the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which
+// would only block the masters that it reaches. The waiter keeps its number.
 func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
 	res := w.storeTicket(ctx, w.ticket)
 	if w.outages = Streak(w.outages, res.Unreachable()); w.outages > 0 && ctx.Err() == nil {

@@ -18,7 +18,8 @@ const (
 
 // Waiter is one call of Acquire. It is not safe for concurrent use.
 //
-// Before each attempt, call TakeTurn and Prepare. After it, call Record, and then either Acquired, or Refused and Wait.
+// Before each attempt, call [Waiter.TakeTurn] and [Waiter.Prepare]. After it, call [Waiter.Record], and then either
+// [Waiter.Acquired], or [Waiter.Refused] and [Waiter.Wait].
 type Waiter struct {
 	manager *Manager
 	req     quorum.Request
@@ -84,8 +85,8 @@ func (w *Waiter) Refused(res quorum.Result) (position int) {
 	return w.position
 }
 
-// Wait blocks until the next attempt is due, ctx ends or the client is closed. res is the result of the last attempt,
-// and attempt its number.
+// Wait blocks until the next attempt is due, ctx is done or the client is closed. res is the result of the last
+// attempt, and attempt its number.
 func (w *Waiter) Wait(ctx context.Context, res quorum.Result, attempt int) {
 	rand := w.manager.config.Rand
 	retryAt := time.Now().Add(w.retryDelay(res, attempt))
@@ -124,7 +125,7 @@ const (
 	timerFired event = iota
 	woken
 	pollRequested
-	canceled // ctx has ended, or the client was closed
+	canceled // ctx is done, or the client was closed
 )
 
 // sleep blocks until the next event. The timer fires at retryAt, or when a heartbeat is due.

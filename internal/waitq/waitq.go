@@ -1,8 +1,8 @@
 // Package waitq decides when a blocked Acquire tries again.
 //
 // A refused attempt leaves a ticket in the lock's wait queue on every master, and a release wakes the next waiter by
-// pub/sub. Wake-ups are only hints: waiters also poll, so a lost message costs time but never the lock. See "Waiting" in
-// docs/algorithm.md.
+// pub/sub. Wake-ups are only hints: waiters also poll, so a lost message costs time but never the lock. See "Waiting"
+// in docs/algorithm.md.
 package waitq
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Config connects a Manager to its client.
+// Config connects a [Manager] to its client.
 type Config struct {
 	Engine *quorum.Engine
 	Prefix string // of keys and channels
@@ -33,7 +33,7 @@ type Manager struct {
 	backlogs backlogs
 }
 
-// New returns a Manager. It does no I/O until a waiter is refused.
+// New returns a [Manager]. It does no I/O until a waiter is refused.
 func New(config Config) *Manager {
 	return &Manager{
 		config:   config,

@@ -71,8 +71,8 @@ func (g *RestartGuard) QuarantinePolicy() string {
 
 // Record is the restart state that a master stores in a key without expiry. It has one of two forms:
 //
-//	ID
-//	ID KIND SINCE LENGTH
+//	voting:      ID
+//	quarantined: ID KIND SINCE LENGTH
 //
 // The first means that the server process ID has all its locks. The second means that it is quarantined, because it may
 // have lost locks granted before SINCE (µs on its own clock). If KIND is "told", the quarantine is resolved and lasts

@@ -96,6 +96,9 @@ func TestReleaseRetry_DropsExpired(t *testing.T) {
 
 // Calls in doubt never expire, so the queue of a node that never replies needs a bound.
 func TestReleaseRetry_QueueIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs 51,000 acquires")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		ps, e := newStubEngine(1)
 		ps[0].reply = func(*node.Op) node.Vote { return node.Unanswered(errors.New("reset")) }

@@ -18,8 +18,8 @@ var commands = map[string]func(s *store, args []string) any{
 	"PUBLISH": func(s *store, args []string) any { return s.publish(args[0], args[1]) },
 
 	// Keys of any kind.
-	"EXISTS": func(s *store, keys []string) any { return count(keys, s.has) },
-	"DEL":    func(s *store, keys []string) any { return count(keys, s.remove) },
+	"EXISTS": func(s *store, keys []string) any { return countKeys(keys, s.has) },
+	"DEL":    func(s *store, keys []string) any { return countKeys(keys, s.remove) },
 	"PTTL": func(s *store, args []string) any {
 		switch e, ok := s.find(args[0]); {
 		case !ok:
@@ -35,7 +35,7 @@ var commands = map[string]func(s *store, args []string) any{
 		if !ok {
 			return 0
 		}
-		if ttl := number(args[1]); ttl <= 0 {
+		if ttl := parseInt(args[1]); ttl <= 0 {
 			s.remove(args[0])
 		} else {
 			e.expires = s.now.UnixMilli() + ttl
@@ -45,25 +45,25 @@ var commands = map[string]func(s *store, args []string) any{
 	},
 
 	// Strings.
-	"GET":  func(s *store, args []string) any { return s.text(args[0]) },
-	"MGET": func(s *store, keys []string) any { return each(keys, s.text) },
+	"GET":  func(s *store, args []string) any { return s.getString(args[0]) },
+	"MGET": func(s *store, keys []string) any { return mapKeys(keys, s.getString) },
 	"SET": func(s *store, args []string) any { // KEY VALUE [NX] [PX TTL]
 		e, options := entry{text: args[1]}, args[2:]
 		if slices.Contains(options, "NX") && s.has(args[0]) {
 			return nil
 		}
 		if i := slices.Index(options, "PX"); i >= 0 {
-			e.expires = s.now.UnixMilli() + number(options[i+1])
+			e.expires = s.now.UnixMilli() + parseInt(options[i+1])
 		}
 		s.put(args[0], e)
 		return "OK"
 	},
 
 	// Hashes.
-	"HGET": func(s *store, args []string) any { return field(s.get(args[0]), args[1]) },
+	"HGET": func(s *store, args []string) any { return hashField(s.get(args[0]), args[1]) },
 	"HMGET": func(s *store, args []string) any {
 		e := s.get(args[0])
-		return each(args[1:], func(name string) any { return field(e, name) })
+		return mapKeys(args[1:], func(name string) any { return hashField(e, name) })
 	},
 	"HSET": func(s *store, args []string) any {
 		e := s.get(args[0])
@@ -92,70 +92,72 @@ var commands = map[string]func(s *store, args []string) any{
 		e := s.get(args[0])
 		before := len(e.set)
 		for pair := range slices.Chunk(args[1:], 2) {
-			e.insert(member{pair[1], number(pair[0])})
+			e.insert(member{pair[1], parseInt(pair[0])})
 		}
 		s.put(args[0], e)
 		return len(e.set) - before
 	},
 	"ZREM": func(s *store, args []string) any {
-		return s.cut(args[0], func(m member) bool { return slices.Contains(args[1:], m.name) })
+		return s.removeMembers(args[0], func(m member) bool { return slices.Contains(args[1:], m.name) })
 	},
 	"ZCARD": func(s *store, args []string) any { return len(s.get(args[0]).set) },
 	"ZSCORE": func(s *store, args []string) any {
 		e := s.get(args[0])
-		if i := e.find(args[1]); i >= 0 {
+		if i := e.rank(args[1]); i >= 0 {
 			return strconv.FormatInt(e.set[i].score, 10)
 		}
 		return nil
 	},
 	"ZRANK": func(s *store, args []string) any {
-		if i := s.get(args[0]).find(args[1]); i >= 0 {
+		if i := s.get(args[0]).rank(args[1]); i >= 0 {
 			return i
 		}
 		return nil
 	},
 	"ZRANGE": func(s *store, args []string) any { // KEY FROM TO [WITHSCORES]
 		set := s.get(args[0]).set
-		from, to := index(args[1], len(set)), index(args[2], len(set))
-		return list(set[min(max(0, from), len(set)):max(0, min(to+1, len(set)))], len(args) > 3)
+		from, to := parseIndex(args[1], len(set)), parseIndex(args[2], len(set))
+		return membersReply(set[min(max(0, from), len(set)):max(0, min(to+1, len(set)))], len(args) > 3)
 	},
-	"ZCOUNT":           func(s *store, args []string) any { return len(s.get(args[0]).between(args[1], args[2])) },
-	"ZRANGEBYSCORE":    func(s *store, args []string) any { return list(s.get(args[0]).between(args[1], args[2]), false) },
-	"ZREMRANGEBYSCORE": func(s *store, args []string) any { return s.cut(args[0], within(args[1], args[2])) },
+	"ZCOUNT": func(s *store, args []string) any { return len(s.get(args[0]).rangeByScore(args[1], args[2])) },
+	"ZRANGEBYSCORE": func(s *store, args []string) any {
+		return membersReply(s.get(args[0]).rangeByScore(args[1], args[2]), false)
+	},
+	"ZREMRANGEBYSCORE": func(s *store, args []string) any { return s.removeMembers(args[0], scoreFilter(args[1], args[2])) },
 }
 
 // info returns what the scripts read from INFO. Redis counts full seconds.
 func (s *store) info() string {
 	changes := 0
-	if s.written {
+	if s.dirty {
 		changes = 1
 	}
 	return fmt.Sprintf("redis_mode:standalone\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\nmaxmemory_policy:noeviction\r\n"+
 		"rdb_changes_since_last_save:%d\r\nrdb_last_save_time:%d\r\nrole:master\r\nmaster_replid2:%040d\r\n",
-		s.process, s.now.Unix()-s.started.Unix(), changes, s.started.Unix(), 0)
+		s.runID, s.now.Unix()-s.started.Unix(), changes, s.started.Unix(), 0)
 }
 
-// text returns the string in a key, or nil if there is none.
-func (s *store) text(key string) any {
+// getString returns the string in a key, or nil if there is none.
+func (s *store) getString(key string) any {
 	if e, ok := s.find(key); ok {
 		return e.text
 	}
 	return nil
 }
 
-// field returns a field of a hash, or nil if there is none.
-func field(e entry, name string) any {
+// hashField returns a hashField of a hash, or nil if there is none.
+func hashField(e entry, name string) any {
 	if value, ok := e.fields[name]; ok {
 		return value
 	}
 	return nil
 }
 
-// cut removes members of a sorted set. If none is left, it removes the key too.
-func (s *store) cut(key string, which func(m member) bool) (removed int) {
+// removeMembers removes members of a sorted set. If none is left, it removes the key too.
+func (s *store) removeMembers(key string, match func(m member) bool) (removed int) {
 	e := s.get(key)
 	before := len(e.set)
-	e.set = slices.DeleteFunc(e.set, which)
+	e.set = slices.DeleteFunc(e.set, match)
 	switch len(e.set) {
 	case before:
 	case 0:
@@ -166,26 +168,26 @@ func (s *store) cut(key string, which func(m member) bool) (removed int) {
 	return before - len(e.set)
 }
 
-// between returns the members of a sorted set with a score from least to most.
-func (e entry) between(least, most string) (found []member) {
-	is := within(least, most)
+// rangeByScore returns the members of a sorted set with a score from least to most.
+func (e entry) rangeByScore(lo, hi string) (found []member) {
+	match := scoreFilter(lo, hi)
 	for _, m := range e.set {
-		if is(m) {
+		if match(m) {
 			found = append(found, m)
 		}
 	}
 	return found
 }
 
-// within returns a function that reports whether a member has a score from least to most. A limit that begins with a (
+// scoreFilter returns a function that reports whether a member has a score from least to most. A limit that begins with a (
 // is left out itself.
-func within(least, most string) func(m member) bool {
-	from, to := limit(least, 1), limit(most, -1)
+func scoreFilter(lo, hi string) func(m member) bool {
+	from, to := parseScoreBound(lo, 1), parseScoreBound(hi, -1)
 	return func(m member) bool { return from <= m.score && m.score <= to }
 }
 
-// list returns the names of members. If scores is set, each is followed by its score.
-func list(set []member, scores bool) []any {
+// membersReply returns the names of members. If scores is set, each is followed by its score.
+func membersReply(set []member, scores bool) []any {
 	all := make([]any, 0, 2*len(set))
 	for _, m := range set {
 		all = append(all, m.name)
@@ -196,44 +198,44 @@ func list(set []member, scores bool) []any {
 	return all
 }
 
-func limit(text string, next int64) int64 {
+func parseScoreBound(text string, next int64) int64 {
 	if text == "-inf" {
 		return math.MinInt64
 	}
 	if beyond, ok := strings.CutPrefix(text, "("); ok {
-		return number(beyond) + next
+		return parseInt(beyond) + next
 	}
-	return number(text)
+	return parseInt(text)
 }
 
-// index returns a place in a list of n. A negative one counts from the end.
-func index(text string, n int) int {
-	i := int(number(text))
+// parseIndex returns a place in a list of n. A negative one counts from the end.
+func parseIndex(text string, n int) int {
+	i := int(parseInt(text))
 	if i < 0 {
 		i += n
 	}
 	return i
 }
 
-// number reads a whole number. The scripts write no others.
-func number(text string) int64 {
+// parseInt reads a whole parseInt. The scripts write no others.
+func parseInt(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64)
 	return n
 }
 
-func count(keys []string, is func(key string) bool) (n int) {
+func countKeys(keys []string, match func(key string) bool) (n int) {
 	for _, key := range keys {
-		if is(key) {
+		if match(key) {
 			n++
 		}
 	}
 	return n
 }
 
-func each(keys []string, of func(key string) any) []any {
+func mapKeys(keys []string, value func(key string) any) []any {
 	all := make([]any, len(keys))
 	for i, key := range keys {
-		all[i] = of(key)
+		all[i] = value(key)
 	}
 	return all
 }

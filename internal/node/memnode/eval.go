@@ -80,8 +80,8 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 	in.store = s
 	keys, args := script.Split(new(script.Writer).Batch(ops, false))
 	in.keys = keys
-	in.state.SetGlobal("KEYS", texts(keys))
-	in.state.SetGlobal("ARGV", texts(args))
+	in.state.SetGlobal("KEYS", stringTable(keys))
+	in.state.SetGlobal("ARGV", stringTable(args))
 	if err := in.state.CallByParam(lua.P{Fn: in.state.NewFunctionFromProto(program), NRet: 1, Protect: true}); err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 func (in *interpreter) call(state *lua.LState) int {
 	args := make([]string, state.GetTop()-1)
 	for i := range args {
-		args[i] = toText(state.Get(i + 2))
+		args[i] = toArgument(state.Get(i + 2))
 	}
 	command := commands[state.CheckString(1)]
 	if command == nil {
@@ -120,8 +120,8 @@ func keysOf(command string, args []string) []string {
 	}
 }
 
-// texts returns a table of arguments. A script gets all of them as texts.
-func texts(args []any) *lua.LTable {
+// stringTable returns a table of arguments. A script gets all of them as stringTable.
+func stringTable(args []any) *lua.LTable {
 	table := &lua.LTable{Metatable: lua.LNil}
 	for _, arg := range args {
 		switch v := arg.(type) {
@@ -136,8 +136,8 @@ func texts(args []any) *lua.LTable {
 	return table
 }
 
-// toText turns an argument of a command into text, like Redis.
-func toText(v lua.LValue) string {
+// toArgument turns an argument of a command into text, like Redis.
+func toArgument(v lua.LValue) string {
 	if n, ok := v.(lua.LNumber); ok {
 		return strconv.FormatFloat(float64(n), 'f', -1, 64)
 	}
@@ -145,8 +145,8 @@ func toText(v lua.LValue) string {
 }
 
 // toLua turns a command's answer into what a script gets.
-func toLua(answer any) lua.LValue {
-	switch v := answer.(type) {
+func toLua(reply any) lua.LValue {
+	switch v := reply.(type) {
 	case int:
 		return lua.LNumber(v)
 	case string:

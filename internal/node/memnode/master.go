@@ -19,22 +19,22 @@ import (
 type Master struct {
 	name string
 
-	mu     sync.Mutex // guards the connections too
-	store  *store
-	clock  clock
-	delay  time.Duration // of a round trip
-	frozen bool
-	down   error  // why nothing can be sent; nil while the master runs
-	known  string // the key of the record with which a client last asked the process who it is
-	nodes  map[*Node]bool
-	ears   map[*listener]bool
+	mu            sync.Mutex // guards the connections too
+	store         *store
+	clock         clock
+	delay         time.Duration // of a round trip
+	frozen        bool
+	down          error  // why nothing can be sent; nil while the master runs
+	checkedKey    string // the key of the record with which a client last asked the process who it is
+	nodes         map[*Node]bool
+	subscriptions map[*subscription]bool
 }
 
 // NewMaster returns a running, empty master.
 func NewMaster(name string) *Master {
-	m := &Master{name: name, nodes: map[*Node]bool{}, ears: map[*listener]bool{}, clock: newClock()}
-	m.store = &store{keys: map[string]entry{}, purgeAt: leastPurge, publish: m.publish}
-	m.begin()
+	m := &Master{name: name, nodes: map[*Node]bool{}, subscriptions: map[*subscription]bool{}, clock: newClock()}
+	m.store = &store{keys: map[string]entry{}, purgeAt: minPurgeSize, publish: m.publish}
+	m.startProcess()
 	return m
 }
 
@@ -46,11 +46,11 @@ func (m *Master) String() string { return m.name }
 func (m *Master) Stop() {
 	m.mu.Lock()
 	m.down = errStopped
-	var lost []*message
+	var lost []*inflightCall
 	for n := range m.nodes {
-		lost = append(lost, n.lose()...)
+		lost = append(lost, n.takeInflight()...)
 	}
-	m.turn(errStopped)
+	m.setSubscriptionState(errStopped)
 	m.mu.Unlock()
 	answerLost(lost)
 }
@@ -60,16 +60,16 @@ func (m *Master) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.down != nil {
-		m.begin()
+		m.startProcess()
 	}
 	m.down = nil
-	m.turn(nil)
+	m.setSubscriptionState(nil)
 }
 
-// begin gives the master another process. The caller holds mu.
-func (m *Master) begin() {
-	m.known = ""
-	m.store.process, m.store.started, m.store.written = fmt.Sprintf("%040x", processes.Add(1)), m.clock.now(), false
+// startProcess gives the master another process. The caller holds mu.
+func (m *Master) startProcess() {
+	m.checkedKey = ""
+	m.store.runID, m.store.started, m.store.dirty = fmt.Sprintf("%040x", processes.Add(1)), m.clock.now(), false
 }
 
 // processes counts the processes of all masters.
@@ -79,15 +79,15 @@ var processes atomic.Int64
 // at once. The master does not notice it.
 func (m *Master) Disconnect() {
 	m.mu.Lock()
-	var lost []*message
+	var lost []*inflightCall
 	for n := range m.nodes {
-		lost = append(lost, n.lose()...)
+		lost = append(lost, n.takeInflight()...)
 	}
-	for l := range m.ears {
-		l.queue = nil
+	for s := range m.subscriptions {
+		s.queue = nil
 	}
-	m.turn(errLost)
-	m.turn(m.down)
+	m.setSubscriptionState(errConnLost)
+	m.setSubscriptionState(m.down)
 	m.mu.Unlock()
 	answerLost(lost)
 }
@@ -105,7 +105,7 @@ func (m *Master) Thaw() {
 	defer m.mu.Unlock()
 	m.frozen = false
 	for n := range m.nodes {
-		n.arm()
+		n.scheduleDelivery()
 	}
 }
 
@@ -120,7 +120,7 @@ func (m *Master) Delay(d time.Duration) {
 func (m *Master) Wipe() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.store.keys, m.store.written = map[string]entry{}, true
+	m.store.keys, m.store.dirty = map[string]entry{}, true
 }
 
 // Run executes an operation at once, as if somebody else had sent it. Delays and faults do not matter.
@@ -137,8 +137,8 @@ func (m *Master) run(op *node.Op) node.Vote { return m.runBatch([]*node.Op{op})[
 func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 	switch op := ops[0]; {
 	case op.Kind == node.Check:
-		m.known = op.Guard.Record
-	case op.Guard.Enabled() && m.known != op.Guard.Record: // a real client asks when it connects
+		m.checkedKey = op.Guard.Record
+	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // a real client asks when it connects
 		v := m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
 		op.Guard.Connected(v.Restart)
 	}
@@ -169,7 +169,7 @@ func (m *Master) Set(key, value string) {
 func (m *Master) ClockRate(rate float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.clock.run(rate)
+	m.clock.setRate(rate)
 }
 
 // ClockStep moves the master's clock by d.
@@ -217,6 +217,6 @@ func (c *clock) now() time.Time {
 	return c.shown.Add(time.Duration(float64(time.Since(c.real)) * c.rate))
 }
 
-func (c *clock) run(rate float64) { *c = clock{real: time.Now(), shown: c.now(), rate: rate} }
+func (c *clock) setRate(rate float64) { *c = clock{real: time.Now(), shown: c.now(), rate: rate} }
 
 func (c *clock) step(d time.Duration) { c.shown = c.shown.Add(d) }

@@ -18,42 +18,42 @@ import (
 )
 
 var (
-	errStopped = errors.New("connection refused")
-	errLost    = errors.New("connection reset")
-	errClosed  = errors.New("the client is closed")
+	errStopped  = errors.New("connection refused")
+	errConnLost = errors.New("connection reset")
+	errClosed   = errors.New("the client is closed")
 )
 
 // Node is one client's connection to a master. Its methods are safe for concurrent use.
 type Node struct {
 	*Master
-	limit time.Duration
+	timeout time.Duration
 
 	// Guarded by the master's mu:
 	closed bool
-	inbox  []*message // on the way to the master, in order
-	outbox []*message // answers on the way back, in order
-	pump   *time.Timer
+	inbox  []*inflightCall // on the way to the master, in order
+	outbox []*inflightCall // answers on the way back, in order
+	timer  *time.Timer
 }
 
-// message is a call under way.
-type message struct {
-	call  *node.Call
-	op    *node.Op  // that of the call, which forgets its own when it is answered
-	at    time.Time // when it arrives
-	vote  node.Vote // on the way back
-	limit *time.Timer
-	once  sync.Once // for the caller, who is told the answer or that the time is up
+// inflightCall is a call under way.
+type inflightCall struct {
+	call    *node.Call
+	op      *node.Op  // that of the call, which forgets its own when it is answered
+	at      time.Time // when it arrives
+	vote    node.Vote // on the way back
+	timeout *time.Timer
+	once    sync.Once // for the caller, who is told the answer or that the time is up
 }
 
 // New returns a connection to a new master: see NewMaster and Connect.
-func New(name string, limit time.Duration) *Node { return NewMaster(name).Connect(limit) }
+func New(name string, timeout time.Duration) *Node { return NewMaster(name).Connect(timeout) }
 
 // Connect returns a connection to the master. limit is how long a caller waits for its answer. After that, the call
 // counts as unanswered, whatever becomes of it.
-func (m *Master) Connect(limit time.Duration) *Node {
+func (m *Master) Connect(timeout time.Duration) *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := &Node{Master: m, limit: limit}
+	n := &Node{Master: m, timeout: timeout}
 	m.nodes[n] = true
 	return n
 }
@@ -61,9 +61,9 @@ func (m *Master) Connect(limit time.Duration) *Node {
 // Put sends the call. If there is no delay and nothing is under way, the call is answered before Put returns.
 func (n *Node) Put(c *node.Call) {
 	n.mu.Lock()
-	if why := n.unreachable(); why != nil {
+	if err := n.unreachable(); err != nil {
 		n.mu.Unlock()
-		c.Answer(node.NotSent(why))
+		c.Answer(node.NotSent(err))
 		return
 	}
 	if !c.Send() {
@@ -76,12 +76,12 @@ func (n *Node) Put(c *node.Call) {
 		c.Answer(v)
 		return
 	}
-	m := &message{call: c, op: c.Op}
-	m.limit = time.AfterFunc(n.limit, func() {
-		m.answer(node.Unanswered(fmt.Errorf("no answer within %v", n.limit)))
+	m := &inflightCall{call: c, op: c.Op}
+	m.timeout = time.AfterFunc(n.timeout, func() {
+		m.answer(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
 	})
-	n.inbox = push(n.inbox, m, time.Now().Add(n.delay/2))
-	n.arm()
+	n.inbox = appendInOrder(n.inbox, m, time.Now().Add(n.delay/2))
+	n.scheduleDelivery()
 	n.mu.Unlock()
 }
 
@@ -90,14 +90,14 @@ func (n *Node) Put(c *node.Call) {
 func (n *Node) RunBatch(ops []*node.Op) []node.Vote {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if why := n.unreachable(); why != nil {
-		return []node.Vote{node.NotSent(why)}
+	if err := n.unreachable(); err != nil {
+		return []node.Vote{node.NotSent(err)}
 	}
 	return n.runBatch(script.NextBatch(ops))
 }
 
-// push adds m. It does not arrive before the messages ahead of it.
-func push(box []*message, m *message, at time.Time) []*message {
+// appendInOrder adds m. It does not arrive before the messages ahead of it.
+func appendInOrder(box []*inflightCall, m *inflightCall, at time.Time) []*inflightCall {
 	if len(box) > 0 && at.Before(box[len(box)-1].at) {
 		at = box[len(box)-1].at
 	}
@@ -105,8 +105,8 @@ func push(box []*message, m *message, at time.Time) []*message {
 	return append(box, m)
 }
 
-// arm sets the timer for the next arrival. The caller holds mu.
-func (n *Node) arm() {
+// scheduleDelivery sets the timer for the next arrival. The caller holds mu.
+func (n *Node) scheduleDelivery() {
 	var next time.Time
 	if len(n.outbox) > 0 {
 		next = n.outbox[0].at
@@ -120,10 +120,10 @@ func (n *Node) arm() {
 	switch wait := time.Until(next); {
 	case wait <= 0:
 		go n.deliver()
-	case n.pump == nil:
-		n.pump = time.AfterFunc(wait, n.deliver)
+	case n.timer == nil:
+		n.timer = time.AfterFunc(wait, n.deliver)
 	default:
-		n.pump.Reset(wait)
+		n.timer.Reset(wait)
 	}
 }
 
@@ -135,53 +135,53 @@ func (n *Node) deliver() {
 		m := n.inbox[0]
 		n.inbox = n.inbox[1:]
 		m.vote = n.run(m.op)
-		n.outbox = push(n.outbox, m, now.Add(n.delay-n.delay/2))
+		n.outbox = appendInOrder(n.outbox, m, now.Add(n.delay-n.delay/2))
 	}
-	var back []*message
+	var replied []*inflightCall
 	for len(n.outbox) > 0 && !n.outbox[0].at.After(now) {
-		back = append(back, n.outbox[0])
+		replied = append(replied, n.outbox[0])
 		n.outbox = n.outbox[1:]
 	}
-	n.arm()
+	n.scheduleDelivery()
 	n.mu.Unlock()
-	for _, m := range back {
-		m.settle(m.vote)
+	for _, m := range replied {
+		m.complete(m.vote)
 	}
 }
 
-// settle answers the call, unless it is too late.
-func (m *message) settle(v node.Vote) {
-	m.limit.Stop()
+// complete answers the call, unless it is too late.
+func (m *inflightCall) complete(v node.Vote) {
+	m.timeout.Stop()
 	m.answer(v)
 }
 
-func (m *message) answer(v node.Vote) { m.once.Do(func() { m.call.Answer(v) }) }
+func (m *inflightCall) answer(v node.Vote) { m.once.Do(func() { m.call.Answer(v) }) }
 
 // Serve returns at once, as Put does the work. So nothing goes on in a synctest bubble if a test forgets to end it.
 // When ctx ends, the connection ends.
 func (n *Node) Serve(ctx context.Context) error {
-	context.AfterFunc(ctx, n.end)
+	context.AfterFunc(ctx, n.close)
 	return nil
 }
 
-// end ends the connection. Everything under way is lost, and nobody listens over it any more. The master goes on.
-func (n *Node) end() {
+// close ends the connection. Everything under way is lost, and nobody listens over it any more. The master goes on.
+func (n *Node) close() {
 	n.mu.Lock()
 	n.closed = true
 	delete(n.nodes, n)
-	lost := n.lose()
-	var ears []*listener
-	for l := range n.ears {
-		if l.node == n {
-			ears = append(ears, l)
-			delete(n.ears, l)
+	lost := n.takeInflight()
+	var subs []*subscription
+	for s := range n.subscriptions {
+		if s.node == n {
+			subs = append(subs, s)
+			delete(n.subscriptions, s)
 		}
 	}
 	n.mu.Unlock()
 	answerLost(lost)
-	for _, l := range ears {
-		l.quit()
-		<-l.done
+	for _, s := range subs {
+		s.quit()
+		<-s.done
 	}
 }
 
@@ -193,16 +193,16 @@ func (n *Node) unreachable() error {
 	return n.down
 }
 
-// lose takes back everything under way, for answerLost. The caller holds mu.
-func (n *Node) lose() []*message {
+// takeInflight takes back everything under way, for answerLost. The caller holds mu.
+func (n *Node) takeInflight() []*inflightCall {
 	lost := slices.Concat(n.inbox, n.outbox)
 	n.inbox, n.outbox = nil, nil
 	return lost
 }
 
 // answerLost answers the calls that were under way when their connection ended.
-func answerLost(lost []*message) {
+func answerLost(lost []*inflightCall) {
 	for _, m := range lost {
-		m.settle(node.Unanswered(errLost))
+		m.complete(node.Unanswered(errConnLost))
 	}
 }

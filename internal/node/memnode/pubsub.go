@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// listener is a subscription to a channel, over its own connection.
-type listener struct {
-	node    *Node
-	channel string
-	heard   func(message string)
-	state   func(err error)
-	quit    func() // ends run, once
-	done    chan struct{}
-	wake    chan struct{}
+// subscription is a subscription to a channel, over its own connection.
+type subscription struct {
+	node      *Node
+	channel   string
+	onMessage func(message string)
+	onState   func(err error)
+	quit      func() // ends run, once
+	done      chan struct{}
+	wake      chan struct{}
 
 	// Guarded by the node's mu:
-	open  bool       // the master knows about it
-	queue []delivery // on the way to it, in order
+	active bool       // the master knows about it
+	queue  []delivery // on the way to it, in order
 }
 
 // delivery is a message, or a change of state.
@@ -29,74 +29,74 @@ type delivery struct {
 }
 
 // Listen subscribes to a channel. One goroutine hands over messages and changes of state, after half a round trip.
-func (n *Node) Listen(channel string, heard func(message string), state func(err error)) (stop func()) {
+func (n *Node) Listen(channel string, onMessage func(message string), onState func(err error)) (stop func()) {
 	quit := make(chan struct{})
-	l := &listener{
-		node: n, channel: channel, heard: heard, state: state, done: make(chan struct{}), wake: make(chan struct{}, 1),
+	s := &subscription{
+		node: n, channel: channel, onMessage: onMessage, onState: onState, done: make(chan struct{}), wake: make(chan struct{}, 1),
 		quit: sync.OnceFunc(func() { close(quit) }),
 	}
 	n.mu.Lock()
-	why := n.unreachable()
-	l.open = why == nil
+	err := n.unreachable()
+	s.active = err == nil
 	if !n.closed {
-		n.ears[l] = true
+		n.subscriptions[s] = true
 	}
-	l.tell(delivery{isState: true, err: why})
+	s.enqueue(delivery{isState: true, err: err})
 	n.mu.Unlock()
 	go func() {
-		defer close(l.done)
-		for n.deliverTo(l, quit) {
+		defer close(s.done)
+		for n.deliverNext(s, quit) {
 		}
 	}()
 	return func() {
 		n.mu.Lock()
-		delete(n.ears, l)
+		delete(n.subscriptions, s)
 		n.mu.Unlock()
-		l.quit()
-		<-l.done
+		s.quit()
+		<-s.done
 	}
 }
 
-// tell sends d to l. The caller holds mu.
-func (l *listener) tell(d delivery) {
-	d.at = time.Now().Add(l.node.delay / 2)
-	if last := len(l.queue) - 1; last >= 0 && d.at.Before(l.queue[last].at) {
-		d.at = l.queue[last].at
+// enqueue sends d to l. The caller holds mu.
+func (s *subscription) enqueue(d delivery) {
+	d.at = time.Now().Add(s.node.delay / 2)
+	if last := len(s.queue) - 1; last >= 0 && d.at.Before(s.queue[last].at) {
+		d.at = s.queue[last].at
 	}
-	l.queue = append(l.queue, d)
+	s.queue = append(s.queue, d)
 	select {
-	case l.wake <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default: // it looks there anyway
 	}
 }
 
-// deliverTo waits for the next delivery to l, and hands it over. It returns false when quit is closed.
-func (n *Node) deliverTo(l *listener, quit <-chan struct{}) bool {
+// deliverNext waits for the next delivery to l, and hands it over. It returns false when quit is closed.
+func (n *Node) deliverNext(s *subscription, quit <-chan struct{}) bool {
 	n.mu.Lock()
 	var next delivery
 	var due <-chan time.Time // nil, and so never, while nothing is on the way
 	now := time.Now()
-	if len(l.queue) > 0 {
-		next = l.queue[0]
+	if len(s.queue) > 0 {
+		next = s.queue[0]
 		if next.at.After(now) {
 			due = time.After(next.at.Sub(now))
 		} else {
-			l.queue = l.queue[1:]
+			s.queue = s.queue[1:]
 		}
 	}
 	n.mu.Unlock()
 	switch {
 	case next.at.IsZero(), due != nil:
 		select {
-		case <-l.wake:
+		case <-s.wake:
 		case <-due:
 		case <-quit:
 			return false
 		}
 	case next.isState:
-		l.state(next.err)
+		s.onState(next.err)
 	default:
-		l.heard(next.message)
+		s.onMessage(next.message)
 	}
 	select {
 	case <-quit:
@@ -107,22 +107,22 @@ func (n *Node) deliverTo(l *listener, quit <-chan struct{}) bool {
 }
 
 // publish is the master's PUBLISH. The caller holds mu.
-func (m *Master) publish(channel, message string) (heard int) {
-	for l := range m.ears {
-		if l.open && l.channel == channel {
-			heard++
-			l.tell(delivery{message: message})
+func (m *Master) publish(channel, message string) (receivers int) {
+	for s := range m.subscriptions {
+		if s.active && s.channel == channel {
+			receivers++
+			s.enqueue(delivery{message: message})
 		}
 	}
-	return heard
+	return receivers
 }
 
-// turn tells all listeners that messages come, or why they do not. The caller holds mu.
-func (m *Master) turn(err error) {
-	for l := range m.ears {
-		if open := err == nil; open != l.open {
-			l.open = open
-			l.tell(delivery{isState: true, err: err})
+// setSubscriptionState tells all listeners that messages come, or why they do not. The caller holds mu.
+func (m *Master) setSubscriptionState(err error) {
+	for s := range m.subscriptions {
+		if active := err == nil; active != s.active {
+			s.active = active
+			s.enqueue(delivery{isState: true, err: err})
 		}
 	}
 }

@@ -13,11 +13,11 @@ type store struct {
 	keys    map[string]entry
 	purgeAt int // with this many keys, expired ones are removed
 
-	process string    // id of the master's process: 40 hex digits, as in Redis
+	runID   string    // id of the master's process: 40 hex digits, as in Redis
 	started time.Time // when that process started
-	written bool      // whether that process has changed any key
+	dirty   bool      // whether that process has changed any key
 
-	publish func(channel, message string) (heard int)
+	publish func(channel, message string) (receivers int)
 }
 
 // entry is the value of one key: a string, a sorted set or a hash. None of our keys changes its type.
@@ -28,7 +28,7 @@ type entry struct {
 	expires int64 // ms since the epoch; 0: never
 }
 
-const leastPurge = 1024
+const minPurgeSize = 1024
 
 func (s *store) find(key string) (e entry, ok bool) {
 	e, ok = s.keys[key]
@@ -51,10 +51,10 @@ func (s *store) has(key string) bool {
 }
 
 func (s *store) put(key string, e entry) {
-	s.written = true
+	s.dirty = true
 	if len(s.keys) >= s.purgeAt {
 		s.purge()
-		s.purgeAt = max(leastPurge, 2*len(s.keys)) // so the cost of a put does not depend on how many keys are alive
+		s.purgeAt = max(minPurgeSize, 2*len(s.keys)) // so the cost of a put does not depend on how many keys are alive
 	}
 	s.keys[key] = e
 }
@@ -63,7 +63,7 @@ func (s *store) put(key string, e entry) {
 func (s *store) remove(key string) bool {
 	ok := s.has(key)
 	delete(s.keys, key)
-	s.written = s.written || ok
+	s.dirty = s.dirty || ok
 	return ok
 }
 
@@ -80,14 +80,14 @@ type member struct {
 	score int64
 }
 
-// find returns the place of a member, or -1 if it is not there.
-func (e entry) find(name string) int {
+// rank returns the place of a member, or -1 if it is not there.
+func (e entry) rank(name string) int {
 	return slices.IndexFunc(e.set, func(m member) bool { return m.name == name })
 }
 
 // insert adds a member, or changes its score.
 func (e *entry) insert(m member) {
-	if i := e.find(m.name); i >= 0 {
+	if i := e.rank(m.name); i >= 0 {
 		e.set = slices.Delete(e.set, i, i+1)
 	}
 	i, _ := slices.BinarySearchFunc(e.set, m, func(a, b member) int { return cmp.Or(cmp.Compare(a.score, b.score), cmp.Compare(a.name, b.name)) })

@@ -52,42 +52,42 @@ func (p *pendingLogin) wait(timeout time.Duration) bool {
 }
 
 // startLogin starts a login, unless one is in flight.
-func (l *lane) startLogin() {
-	if l.pending != nil {
+func (q *sendQueue) startLogin() {
+	if q.pendingLogin != nil {
 		return
 	}
 	p := &pendingLogin{began: time.Now(), done: make(chan struct{})}
-	l.pending = p
+	q.pendingLogin = p
 	go func() {
-		p.conn, p.err = l.login(l.ctx)
+		p.conn, p.err = q.login(q.ctx)
 		close(p.done)
-		l.wake()
+		q.wake()
 	}()
 }
 
 // finishLogin switches to the connection of a finished login, and sends the calls that have waited for it.
-func (l *lane) finishLogin() error {
-	p := l.pending
-	l.pending = nil
+func (q *sendQueue) finishLogin() error {
+	p := q.pendingLogin
+	q.pendingLogin = nil
 	if p.err != nil {
-		l.failed = time.Now()
+		q.loginFailedAt = time.Now()
 		if !errors.Is(p.err, errSentinel) { // the Sentinel may have named another master
-			l.disconnect()
+			q.disconnect()
 		}
 		return p.err
 	}
-	l.disconnect() // waits for the calls in flight, so that none is overtaken
-	l.wire, l.born, l.sent, l.used = newWire(l, p.conn), p.began, time.Now(), false
-	l.mu.Lock()
-	l.down = nil
-	l.mu.Unlock()
-	l.send(true)
+	q.disconnect() // waits for the calls in flight, so that none is overtaken
+	q.conn, q.dialedAt, q.lastSend, q.used = newPipelinedConn(q, p.conn), p.began, time.Now(), false
+	q.mu.Lock()
+	q.down = nil
+	q.mu.Unlock()
+	q.sendQueued(true)
 	return nil
 }
 
 // discardLogin closes the connection of a login in flight. The lane's context must have ended.
-func (l *lane) discardLogin() {
-	if p := l.pending; p != nil {
+func (q *sendQueue) discardLogin() {
+	if p := q.pendingLogin; p != nil {
 		<-p.done
 		if p.err == nil {
 			_ = p.conn.Close()
@@ -96,62 +96,62 @@ func (l *lane) discardLogin() {
 }
 
 // connect waits for a new connection. If there is none in time, the queued calls fail, but a slow login goes on.
-func (l *lane) connect() {
-	waiting, _ := l.takeRecheck()
-	l.startLogin()
-	if !l.pending.wait(l.limit * 7 / 2) { // just before rounds time out, so that their errors name the cause
-		l.failWaiting(waiting, l.stalled())
-	} else if err := l.finishLogin(); err != nil {
-		l.failWaiting(waiting, err)
+func (q *sendQueue) connect() {
+	waiting, _ := q.takeRecheck()
+	q.startLogin()
+	if !q.pendingLogin.wait(q.timeout * 7 / 2) { // just before rounds time out, so that their errors name the cause
+		q.failWaiting(waiting, q.stallError())
+	} else if err := q.finishLogin(); err != nil {
+		q.failWaiting(waiting, err)
 		select {
 		case <-time.After(reconnectDelay):
-		case <-l.ctx.Done():
+		case <-q.ctx.Done():
 		}
 	}
 }
 
 // failWaiting marks the node as down after a failed connection attempt. If reconnect was called during the attempt, only
 // the n calls that were queued at its start fail.
-func (l *lane) failWaiting(n int, err error) {
-	v := l.unreached(err)
+func (q *sendQueue) failWaiting(n int, err error) {
+	v := q.unreachableVote(err)
 	var failed []*node.Call
-	l.mu.Lock()
-	if l.recheck {
-		failed = slices.Clone(l.queue[:n])
-		l.queue = slices.Delete(l.queue, 0, n)
+	q.mu.Lock()
+	if q.recheck {
+		failed = slices.Clone(q.calls[:n])
+		q.calls = slices.Delete(q.calls, 0, n)
 	} else {
-		failed = l.markDown(v)
+		failed = q.markDown(v)
 	}
-	l.mu.Unlock()
-	answer(failed, v)
+	q.mu.Unlock()
+	answerAll(failed, v)
 }
 
 // reconnect makes the next calls wait for a new connection attempt, or for proof that the current connection works.
-func (l *lane) reconnect() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.down, l.recheck = nil, true
+func (q *sendQueue) reconnect() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.down, q.recheck = nil, true
 }
 
 // takeRecheck returns the number of queued calls, and whether reconnect was called since the last time.
-func (l *lane) takeRecheck() (queued int, recheck bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	recheck, l.recheck = l.recheck, false
-	return len(l.queue), recheck
+func (q *sendQueue) takeRecheck() (queued int, recheck bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	recheck, q.recheck = q.recheck, false
+	return len(q.calls), recheck
 }
 
 // isExpired reports whether the connection is too old, or has been idle for too long.
-func (l *lane) isExpired() bool {
-	return !l.failover && (time.Since(l.sent) > l.idle || l.life > 0 && time.Since(l.born) > l.life)
+func (q *sendQueue) isExpired() bool {
+	return !q.failover && (time.Since(q.lastSend) > q.maxIdle || q.maxLifetime > 0 && time.Since(q.dialedAt) > q.maxLifetime)
 }
 
 // replaceBroken closes a broken connection. It connects again at once only if the old one has carried calls: otherwise
 // an idle client would reconnect forever to a server that closes idle connections.
-func (l *lane) replaceBroken() {
-	l.disconnect()
-	if l.used {
-		l.connect()
+func (q *sendQueue) replaceBroken() {
+	q.disconnect()
+	if q.used {
+		q.connect()
 	}
 }
 
@@ -160,28 +160,28 @@ func (l *lane) replaceBroken() {
 // Sentinel does not answer within the node timeout does the old connection stay in use.
 //
 // It reports whether calls must wait for the new connection.
-func (l *lane) followMaster() bool {
-	age := time.Since(l.born)
-	if age < FailoverLag/2 || time.Since(l.failed) < FailoverLag/2 {
+func (q *sendQueue) followMaster() bool {
+	age := time.Since(q.dialedAt)
+	if age < FailoverLag/2 || time.Since(q.loginFailedAt) < FailoverLag/2 {
 		return false
 	}
-	l.startLogin()
+	q.startLogin()
 	switch {
 	case age < FailoverLag:
 		return false
-	case l.pending.wait(l.limit - time.Since(l.pending.began)):
+	case q.pendingLogin.wait(q.timeout - time.Since(q.pendingLogin.began)):
 		return true
-	case errors.Is(l.stalled(), errSentinel):
+	case errors.Is(q.stallError(), errSentinel):
 		return false
 	default:
-		l.disconnect()
+		q.disconnect()
 		return true
 	}
 }
 
-func (l *lane) disconnect() {
-	if l.wire != nil {
-		l.wire.close()
-		l.wire = nil
+func (q *sendQueue) disconnect() {
+	if q.conn != nil {
+		q.conn.close()
+		q.conn = nil
 	}
 }

@@ -1,246 +1,244 @@
 package redisnode
 
 import (
+	"bufio"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
-	"net/http/httptest"
-	"reflect"
-	"slices"
-	"strings"
-	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// tokens provides passwords that are renewed.
-type tokens struct {
-	mu        sync.Mutex
-	password  string
-	listeners []auth.CredentialsListener
+const nodeTimeout = 500 * time.Millisecond
+
+// pipeServer is a master in a synctest bubble that grants every operation. Its connections are numbered from 1.
+type pipeServer struct {
+	idleTimeout time.Duration // 0: none
+
+	dialDelay atomic.Int64 // ns
+	refuse    atomic.Bool
+	conns     atomic.Int32
+	dropped   atomic.Int32 // connections up to this one get no replies
+	lastUsed  atomic.Int32 // the connection of the last operation
 }
 
-func (p *tokens) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.listeners = append(p.listeners, l)
-	return auth.NewBasicCredentials("x", p.password), func() error {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if i := slices.Index(p.listeners, l); i >= 0 {
-			p.listeners = slices.Delete(p.listeners, i, i+1)
+func (s *pipeServer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	select {
+	case <-time.After(time.Duration(s.dialDelay.Load())):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if s.refuse.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	client, server := net.Pipe()
+	go s.serve(server, s.conns.Add(1))
+	return client, nil
+}
+
+func (s *pipeServer) serve(conn net.Conn, id int32) {
+	defer conn.Close()
+	replies := make(chan string, maxInflight) // a pipe has no buffer
+	defer close(replies)
+	go func() {
+		for reply := range replies {
+			_, _ = io.WriteString(conn, reply)
 		}
-		return nil
-	}, nil
-}
-
-func (p *tokens) renew(password string) {
-	p.mu.Lock()
-	p.password = password
-	listeners := slices.Clone(p.listeners)
-	p.mu.Unlock()
-	for _, l := range listeners {
-		l.OnNext(auth.NewBasicCredentials("x", password))
-	}
-}
-
-// Azure and AWS give out tokens that last for an hour or less. They close a connection when its token ends.
-func TestATokenIsUsedByNewConnectionsOnly(t *testing.T) {
-	s := redistest.Start(t, 1)[0]
-	s.ACL(t, "x on >one ~* &* +@all")
-	p := &tokens{password: "one"}
-	n := serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr, StreamingCredentialsProvider: p}, limit))
-	e, _ := listen(t, n, nil)
-	e.wantUp(t)
-	a := newAnswers()
-	works := func() {
-		t.Helper()
-		n.Put(call(a, node.Verify, "x", "a"))
-		if v := a.next(t); v.Err != nil {
-			t.Fatal(v.Err)
+	}()
+	for in := bufio.NewScanner(conn); in.Scan(); {
+		if s.idleTimeout > 0 {
+			_ = conn.SetReadDeadline(time.Now().Add(s.idleTimeout))
+		}
+		switch reply, known := handshakeReplies[in.Text()]; {
+		case id <= s.dropped.Load():
+		case known:
+			replies <- reply
+		case in.Text() == "evalsha":
+			s.lastUsed.Store(id)
+			replies <- ":1\r\n"
 		}
 	}
-	works()
-	logins := s.Calls("hello")
-	s.ACL(t, "x <one >two")
-	p.renew("two")
-	for range 100 {
-		works()
-	}
-	if again := s.Calls("hello") - logins + s.Calls("auth"); again != 0 {
-		t.Errorf("%d logins while the connections were good", again)
-	}
-	for range 5 {
-		if err := s.DB.Do(t.Context(), "CLIENT", "KILL", "USER", "x").Err(); err != nil {
-			t.Fatal(err)
-		}
-		_ = e.wantDown(t)
-		e.wantUp(t)
-		works()
-	}
-	p.wantListeners(t, 1)
-	_ = n.Close()
-	p.wantListeners(t, 0)
 }
 
-func (p *tokens) wantListeners(t *testing.T, want int) {
+func (s *pipeServer) open(t *testing.T, opt redis.Options) servedNode {
 	t.Helper()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.listeners) != want {
-		t.Errorf("%d subscriptions, want %d", len(p.listeners), want)
+	if opt.Addr == "" {
+		opt.Addr = "127.0.0.1:1"
+	}
+	if opt.Dialer == nil {
+		opt.Dialer = s.dial
+	}
+	return serve(t, new(ServerRegistry).Open("master", &opt, nodeTimeout))
+}
+
+func verify(n node.Node) error { return nodetest.Ask(n, op(node.Verify, "x", "a")).Err }
+
+// wantReply checks that a call succeeds within d.
+func wantReply(t *testing.T, n node.Node, d time.Duration) {
+	t.Helper()
+	began := time.Now()
+	if err := verify(n); err != nil || time.Since(began) > d {
+		t.Fatalf("after %v: %v, want a reply within %v", time.Since(began), err, d)
 	}
 }
 
-func TestCredentials_ResubscribesAfterError(t *testing.T) {
-	p := &tokens{password: "one"}
-	s := &credentialStream{provider: p}
-	for _, want := range []string{"one", "two"} {
-		if _, password, err := s.latest(t.Context()); password != want || err != nil {
-			t.Errorf("password %q, %v, want %q", password, err, want)
-		}
-		p.wantListeners(t, 1)
-		p.password = "two"
-		p.listeners[0].OnError(errors.New("renewal failed"))
-	}
-}
-
-func TestTheUsersOnConnectLogsIn(t *testing.T) {
-	s := redistest.Start(t, 1, "--requirepass", "secret")[0]
-	refusal := errors.New("no ticket today")
-	for _, want := range []error{nil, refusal} {
-		login := func(ctx context.Context, conn *redis.Conn) error {
-			return errors.Join(want, conn.Auth(ctx, "secret").Err())
-		}
-		n := serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr, OnConnect: login}, limit))
-		a := newAnswers()
-		n.Put(call(a, node.Verify, "x", "a"))
-		if v := a.next(t); !errors.Is(v.Err, want) {
-			t.Errorf("%v, want %v", v.Err, want)
-		}
-		e, _ := listen(t, n, nil)
-		if ev := e.next(t); !errors.Is(ev.err, want) {
-			t.Errorf("the listener: %v, want %v", ev.err, want)
-		}
-	}
-}
-
-// A new version of go-redis may have options that a private client needs, such as another way to log in: see private.
-func TestEveryOptionOfGoRedisIsKnown(t *testing.T) {
-	known := strings.Fields(`Network Addr NodeAddress ClientName Dialer OnConnect Protocol Username Password CredentialsProvider
-		CredentialsProviderContext StreamingCredentialsProvider DB MaxRetries MinRetryBackoff MaxRetryBackoff DialTimeout DialerRetries
-		DialerRetryTimeout DialerRetryBackoff ReadTimeout WriteTimeout ContextTimeoutEnabled ReadBufferSize WriteBufferSize
-		PipelineReadBufferSize PipelineWriteBufferSize PipelinePoolSize AutoPipelineOptions PoolFIFO PoolSize MaxConcurrentDials PoolTimeout
-		MinIdleConns MaxIdleConns MaxActiveConns ConnMaxIdleTime ConnMaxLifetime ConnMaxLifetimeJitter TLSConfig Limiter DisableIndentity
-		DisableIdentity IdentitySuffix UnstableResp3 PushNotificationProcessor FailingTimeoutSeconds MaintNotificationsConfig
-		ClientSideCacheConfig ClientSideCache ClientSideCacheStrategy ClientSideCacheRefreshOnInvalidate ClientSideCacheCoalesceMisses
-		ClientSideCacheInvalidationBatchWindow AuthEmptyPassword PipelineMinIdleConns ConnMaxLifetimeReapInterval OTelRecorder
-		ClientSideCacheTrackingMode ClientSideCacheable CommandMetadata`)
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[redis.Options]()) {
-		if f.IsExported() && !slices.Contains(known, f.Name) {
-			t.Errorf("redis.Options.%s is new: does a private client need it?", f.Name)
-		}
-	}
-}
-
-// Each step of a connection may take the full limit: TCP, TLS, and each round trip of the handshake.
-func TestADistantServerIsReached(t *testing.T) {
-	web := httptest.NewTLSServer(nil) // has a certificate
-	defer web.Close()
-	secure := &tls.Config{
-		RootCAs: x509.NewCertPool(), ServerName: "example.com", MinVersion: tls.VersionTLS12,
-		DynamicRecordSizingDisabled: true, // a pipe has no buffer, so a command must come in one piece
-	}
-	secure.RootCAs.AddCert(web.Certificate())
-	for name, byUser := range map[string]bool{"TLS": false, "TLS by the user's dialer": true} {
+func TestReconnect_DiscardsStaleState(t *testing.T) {
+	for name, makeStale := range map[string]func(s *pipeServer, n node.Node){
+		"silently dropped connection": func(s *pipeServer, n node.Node) {
+			_ = verify(n)
+			s.dropped.Store(1)
+		},
+		"remembered failure": func(s *pipeServer, n node.Node) {
+			s.refuse.Store(true)
+			_ = verify(n)
+			s.refuse.Store(false)
+		},
+		"login from before the recovery": func(s *pipeServer, n node.Node) {
+			s.dropped.Store(2)
+			_ = verify(n)
+			time.Sleep(2 * reconnectDelay)
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const limit, step = time.Second, 900 * time.Millisecond
-				dial := func(context.Context, string, string) (net.Conn, error) {
-					time.Sleep(step)
-					client, server := net.Pipe()
-					go distant(tls.Server(server, web.TLS), step)
-					return client, nil
+				s := new(pipeServer)
+				n := s.open(t, redis.Options{})
+				makeStale(s, n)
+				c := call(nil, node.Verify, "x", "a")
+				n.Put(c)
+				synctest.Wait()
+				if !c.MayBeStale() {
+					t.Error("the call does not count as stale")
 				}
-				opt := &redis.Options{Addr: "127.0.0.1:1", DB: 1, Dialer: dial}
-				if byUser {
-					opt.TLSConfig = secure
-					opt.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-						conn, _ := dial(ctx, network, addr)
-						secured := tls.Client(conn, secure)
-						err := secured.HandshakeContext(ctx)
-						if err != nil {
-							_ = conn.Close()
-						}
-						return secured, err
-					}
-				}
-				n := new(ServerRegistry).Open("far", opt, limit)
-				e := &ear{events: make(chan event, 1)}
-				l := n.newListener(channel, e.heard, e.state)
-				if !byUser {
-					n.dialer.secure, l.dialer.secure = secure, secure
-				}
-				c, err := n.login(t.Context())
-				if err != nil {
-					t.Fatal(err)
-				}
-				stop := n.start(l)
-				if ev := <-e.events; ev.err != nil {
-					t.Errorf("the listener: %v", ev.err)
-				}
-				stop()
-				_ = c.Close()
-				time.Sleep(time.Minute) // for attempts to connect that nobody needed
+				n.Reconnect()
+				wantReply(t, n, nodeTimeout)
 			})
 		})
 	}
 }
 
-// handshakeReplies has the least that a server must answer, by command.
-var handshakeReplies = map[string]string{
-	"hello": "-ERR unknown command\r\n", "select": "+OK\r\n", "eval": "+\r\n", "ping": "+PONG\r\n",
-	"subscribe": "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n",
+func TestConnect_IdleClientStaysDisconnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &pipeServer{idleTimeout: time.Second}
+		n := s.open(t, redis.Options{})
+		wantReply(t, n, 0)
+		time.Sleep(time.Minute)
+		if got := s.conns.Load(); got != 2 {
+			t.Errorf("%d connections, want 2", got)
+		}
+		wantReply(t, n, 0)
+	})
 }
 
-// distant serves a connection over which each step takes this long.
-func distant(conn net.Conn, step time.Duration) {
-	defer conn.Close()
-	time.Sleep(step)
-	buf := make([]byte, 64<<10)
-	for n, err := conn.Read(buf); err == nil; n, err = conn.Read(buf) {
-		var replies strings.Builder // to one pipeline
-		for word := range strings.SplitSeq(string(buf[:n]), "\r\n") {
-			replies.WriteString(handshakeReplies[strings.ToLower(word)])
+func TestSentinel_IdleClientAsksBeforeItSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		s.dialDelay.Store(int64(time.Millisecond))
+		n := s.open(t, redis.Options{Addr: FailoverAddr})
+		for i := range int32(3) {
+			wantReply(t, n, time.Millisecond)
+			if got := s.lastUsed.Load(); got != i+1 {
+				t.Errorf("call %d used connection %d", i+1, got)
+			}
+			time.Sleep(FailoverLag)
 		}
-		if replies.Len() > 0 {
-			time.Sleep(step)
-			_, _ = io.WriteString(conn, replies.String())
+	})
+}
+
+func TestSentinel_KeepsConnectionUntilReplacementIsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		n := s.open(t, redis.Options{Addr: FailoverAddr})
+		wantReply(t, n, 0)
+		time.Sleep(time.Hour)
+
+		s.refuse.Store(true) // all Sentinels are dead
+		wantReply(t, n, 0)
+		s.refuse.Store(false)
+		time.Sleep(FailoverLag)
+
+		s.dialDelay.Store(int64(45 * time.Second)) // one hangs
+		wantReply(t, n, nodeTimeout)
+		for range 44 {
+			time.Sleep(time.Second)
+			wantReply(t, n, 0)
 		}
+		time.Sleep(time.Second)
+		wantReply(t, n, nodeTimeout)
+		if got := s.lastUsed.Load(); got != 2 {
+			t.Errorf("connection %d is in use, want the result of the slow dial", got)
+		}
+	})
+}
+
+func TestSentinel_IsBlamedForHungDial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		s.dialDelay.Store(int64(time.Minute))
+		if err := verify(s.open(t, redis.Options{Addr: FailoverAddr})); !errors.Is(err, errSentinel) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestSentinel_LeavesOldMasterOnceItHasAnswered(t *testing.T) {
+	for _, fault := range []string{"slow login", "failed login", "refused connection"} {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := new(pipeServer)
+				var failedOver atomic.Bool
+				n := s.open(t, redis.Options{
+					Addr: FailoverAddr,
+					Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+						if failedOver.Load() && fault == "refused connection" {
+							return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+						}
+						return s.dial(ctx, network, addr)
+					},
+					OnConnect: func(ctx context.Context, _ *redis.Conn) error {
+						if !failedOver.Load() {
+							return nil
+						}
+						if fault == "slow login" {
+							<-ctx.Done()
+						}
+						return io.EOF
+					},
+				})
+				wantReply(t, n, 0)
+				failedOver.Store(true)
+				time.Sleep(FailoverLag)
+				if verify(n) == nil {
+					t.Error("the call went to the old master")
+				}
+			})
+		})
 	}
 }
 
-func TestPrivate_KeepsAuthEmptyPassword(t *testing.T) {
-	var user, private redis.Options
-	field := func(o *redis.Options) reflect.Value {
-		return reflect.ValueOf(o).Elem().FieldByName("AuthEmptyPassword")
-	}
-	if !field(&user).IsValid() {
-		t.Skip("this version of go-redis lacks the option")
-	}
-	field(&user).SetBool(true)
-	setRecentOptions(&private, &user)
-	if !field(&private).Bool() {
-		t.Error("the private client would log in as the default user")
+func TestConnect_ReplacesExpiredConnection(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	for _, opt := range []*redis.Options{{ConnMaxLifetime: time.Millisecond}, {ConnMaxIdleTime: time.Nanosecond}} {
+		opt.Addr = s.Addr
+		n := serve(t, new(ServerRegistry).Open(s.Addr, opt, timeout))
+		a := newVoteRecorder()
+		logins := s.Calls("hello")
+		redistest.Eventually(t, "there were three connections", func() bool {
+			n.Put(call(a, node.Verify, "x", "a"))
+			if v := a.next(t); v.Err != nil {
+				t.Fatal(v.Err)
+			}
+			return s.Calls("hello") >= logins+3
+		})
 	}
 }

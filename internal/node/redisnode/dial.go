@@ -16,12 +16,12 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// redial is how long an attempt to connect may hang before another one starts beside it. The system repeats a lost SYN
+// redialDelay is how long an attempt to connect may hang before another one starts beside it. The system repeats a lost SYN
 // only after a second, when the network may have been back for long.
-const redial = 100 * time.Millisecond
+const redialDelay = 100 * time.Millisecond
 
-// attempts is how many attempts to connect to one node may be under way.
-const attempts = 4
+// maxDials is how many maxDials to connect to one node may be under way.
+const maxDials = 4
 
 // discoveryTimeout limits the search for a master's address, by DNS or through Sentinels. With its default options,
 // go-redis takes 45 s to give up on a hung Sentinel, and starts over if it is interrupted.
@@ -32,36 +32,36 @@ var errSentinel = errors.New("no answer from the Sentinel, or from the address t
 // dialer makes connections, one at a time.
 type dialer struct {
 	dial          func(ctx context.Context, network, addr string) (net.Conn, error)
-	secure        *tls.Config // nil: no TLS, or the user's dialer does it
+	tlsConfig     *tls.Config // nil: no TLS, or the user's dialer does it
 	network, addr string
-	limit         time.Duration
-	reach         time.Duration // the limit of dial, without discovery
+	timeout       time.Duration
+	dialTimeout   time.Duration // the limit of dial, without discovery
 
-	inFlight             atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
+	inflight             atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
 	resolving, connected atomic.Bool  // progress of the last race
 }
 
 // newDialer returns the dialer for a client with these options.
-func newDialer(opt *redis.Options, limit time.Duration) *dialer {
+func newDialer(opt *redis.Options, timeout time.Duration) *dialer {
 	d := &dialer{
 		network: cmp.Or(opt.Network, "tcp"), addr: opt.Addr, // go-redis has the same default
-		dial: opt.Dialer, limit: limit, reach: limit,
+		dial: opt.Dialer, timeout: timeout, dialTimeout: timeout,
 	}
 	if d.dial == nil {
-		d.dial, d.secure = (&net.Dialer{}).DialContext, opt.TLSConfig
+		d.dial, d.tlsConfig = (&net.Dialer{}).DialContext, opt.TLSConfig
 		return d
 	}
 	if opt.TLSConfig != nil {
-		d.reach += limit
+		d.dialTimeout += timeout
 	}
 	if _, err := netip.ParseAddrPort(d.addr); err != nil {
-		d.reach += limit // for a DNS lookup that the user's dialer does not report
+		d.dialTimeout += timeout // for a DNS lookup that the user's dialer does not report
 	}
 	return d
 }
 
-// stalled returns the error for a connection that takes too long, by the step that it is in.
-func (d *dialer) stalled() error {
+// stallError returns the error for a connection that takes too long, by the step that it is in.
+func (d *dialer) stallError() error {
 	switch {
 	case d.connected.Load():
 		return errSlowLogin
@@ -70,13 +70,13 @@ func (d *dialer) stalled() error {
 	case d.resolving.Load():
 		return fmt.Errorf("the DNS lookup for %s timed out: check the name server", d.addr)
 	default:
-		return errNoAnswer
+		return errNoReply
 	}
 }
 
 // open makes a connection. Each step may take the full limit.
 func (d *dialer) open(ctx context.Context) (net.Conn, error) {
-	conn, err := d.race(ctx)
+	conn, err := d.dialHedged(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -93,15 +93,15 @@ func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 	if t, ok := plain.(*net.TCPConn); ok {
 		_ = t.SetLinger(0) // if the system refuses, the mark of the withdrawal still protects us
 	}
-	if d.secure == nil {
+	if d.tlsConfig == nil {
 		return conn, nil
 	}
-	config := d.secure.Clone()
+	config := d.tlsConfig.Clone()
 	if host, _, err := net.SplitHostPort(d.addr); err == nil && config.ServerName == "" {
 		config.ServerName = host
 	}
 	t := tls.Client(conn, config)
-	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	if err := t.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
@@ -116,53 +116,53 @@ func checkDeadlines(conn net.Conn) error {
 	if err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) {
 		return err
 	}
-	return unfitError(fmt.Sprintf("a Dialer whose connections have no deadlines is not supported (%v): "+
+	return configError(fmt.Sprintf("a Dialer whose connections have no deadlines is not supported (%v): "+
 		"forward a local port instead", err))
 }
 
-type dialled struct {
+type dialResult struct {
 	conn net.Conn
 	err  error
 }
 
-// race connects. While no attempt has succeeded or failed, it starts more of them. It returns the first result. Only the
+// dialHedged connects. While no attempt has succeeded or failed, it starts more of them. It returns the first result. Only the
 // first attempt is given time for discovery.
-func (d *dialer) race(ctx context.Context) (net.Conn, error) {
+func (d *dialer) dialHedged(ctx context.Context) (net.Conn, error) {
 	d.resolving.Store(false)
 	d.connected.Store(false)
 	ctx, cancel := context.WithCancel(ctx) // ends the other attempts too
 	defer cancel()
-	deadline := time.NewTimer(d.reach)
+	deadline := time.NewTimer(d.dialTimeout)
 	defer deadline.Stop()
-	results := make(chan dialled)
-	ticks := time.NewTicker(redial)
+	results := make(chan dialResult)
+	ticks := time.NewTicker(redialDelay)
 	defer ticks.Stop()
 	for first := true; ; {
 		switch {
-		case d.inFlight.Load() == attempts, d.resolving.Load():
+		case d.inflight.Load() == maxDials, d.resolving.Load():
 		case first:
 			first = false
-			d.inFlight.Add(1)
-			go d.attempt(d.allowDiscovery(ctx, deadline), discoveryTimeout, results)
+			d.inflight.Add(1)
+			go d.dialOnce(d.allowDiscovery(ctx, deadline), discoveryTimeout, results)
 		default:
-			d.inFlight.Add(1)
-			go d.attempt(ctx, d.reach, results)
+			d.inflight.Add(1)
+			go d.dialOnce(ctx, d.dialTimeout, results)
 		}
 		select {
 		case r := <-results:
 			d.connected.Store(r.err == nil)
-			return r.conn, d.blame(r.err)
+			return r.conn, d.markSentinelError(r.err)
 		case <-ticks.C:
 		case <-deadline.C:
-			return nil, d.stalled()
+			return nil, d.stallError()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// blame marks the error of a dial that failed at the Sentinels. go-redis wraps their errors, but not the master's.
-func (d *dialer) blame(err error) error {
+// markSentinelError marks the error of a dial that failed at the Sentinels. go-redis wraps their errors, but not the master's.
+func (d *dialer) markSentinelError(err error) error {
 	if _, ofMaster := err.(*net.OpError); err == nil || ofMaster || d.addr != FailoverAddr { //nolint:errorlint // see above
 		return err
 	}
@@ -182,14 +182,14 @@ func (d *dialer) allowDiscovery(ctx context.Context, deadline *time.Timer) conte
 		},
 		DNSDone: func(httptrace.DNSDoneInfo) {
 			d.resolving.Store(false)
-			deadline.Reset(d.reach)
+			deadline.Reset(d.dialTimeout)
 		},
 	})
 }
 
-// attempt dials once. It reports no result if it times out, as an earlier attempt may still succeed.
-func (d *dialer) attempt(ctx context.Context, timeout time.Duration, results chan<- dialled) {
-	defer d.inFlight.Add(-1)
+// dialOnce dials once. It reports no result if it times out, as an earlier dialOnce may still succeed.
+func (d *dialer) dialOnce(ctx context.Context, timeout time.Duration, results chan<- dialResult) {
+	defer d.inflight.Add(-1)
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -198,7 +198,7 @@ func (d *dialer) attempt(ctx context.Context, timeout time.Duration, results cha
 		return
 	}
 	select {
-	case results <- dialled{conn, err}:
+	case results <- dialResult{conn, err}:
 	case <-ctx.Done(): // another attempt was first, or it is too late
 		if err == nil {
 			_ = conn.Close()

@@ -9,6 +9,12 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+var (
+	errClosed   = errors.New("the client is closed")
+	errNoReply  = errors.New("the master does not answer: check that it runs and that no firewall blocks it")
+	errConnLost = errors.New("the connection was lost")
+)
+
 // permanentReplies identifies the error replies that persist until the configuration or the input changes. All others
 // are retried, as proxies and managed services have their own ways to report a failover.
 //
@@ -22,9 +28,9 @@ var permanentReplies = []string{
 	"WRONGTYPE", "CROSSSLOT", "MOVED ", "DB index is out of range", "SELECT is not allowed",
 }
 
-// fromServer reports whether err is an error reply of the server, and whether it is permanent.
-func fromServer(err error) (answered, permanent bool) {
-	if _, unfit := errors.AsType[unfitError](err); unfit {
+// classifyError reports whether err is an error reply of the server, and whether it is permanent.
+func classifyError(err error) (replied, permanent bool) {
+	if _, ok := errors.AsType[configError](err); ok {
 		return true, true
 	}
 	var reply redis.Error
@@ -44,15 +50,15 @@ func isCrossSlot(err error) bool {
 	return replyContains(err, "CROSSSLOT") || replyContains(err, "same slot")
 }
 
-// explain adds the remedy to error replies that do not name it.
-func (n *Node) explain(err error) error {
+// addRemedy adds the remedy to error replies that do not name it.
+func (n *Node) addRemedy(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case replyContains(err, "NOPERM") && replyContains(err, " key"):
 		locks := "*"
-		if n.fleet.Prefix != "" {
-			locks = n.fleet.Prefix + ":*"
+		if n.registry.Prefix != "" {
+			locks = n.registry.Prefix + ":*"
 		}
 		return fmt.Errorf("%w: grant the key patterns ~%s ~{*}:redlock:*", err, locks)
 	case n.SlotMode() == SomeSlots && (isCrossSlot(err) || replyContains(err, "MOVED ")):
@@ -63,4 +69,23 @@ func (n *Node) explain(err error) error {
 		return fmt.Errorf("%w: use WithRestartGuard(false), and give the names of a group a common hash tag", err)
 	}
 	return err
+}
+
+// serverError is an error of the server. For go-redis it is one too.
+type serverError string
+
+func (r serverError) Error() string { return string(r) }
+
+// RedisError does nothing.
+func (serverError) RedisError() {}
+
+// configError says why a server cannot be used until somebody changes an address or a setting.
+type configError string
+
+func (e configError) Error() string { return string(e) }
+
+// isServerError reports whether the error shows that the server is there. It may refuse a PING, for example.
+func isServerError(err error) bool {
+	replied, _ := classifyError(err)
+	return replied
 }

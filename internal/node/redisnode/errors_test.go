@@ -7,12 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-type serverError string
-
-func (e serverError) Error() string { return string(e) }
-func (serverError) RedisError()     {}
-
-func TestErrorsOfServersAreTransientOrPermanent(t *testing.T) {
+func TestClassifyError_TransientOrPermanent(t *testing.T) {
 	for text, wantPermanent := range map[string]bool{
 		"LOADING Redis is loading the dataset in memory":                                   false,
 		"BUSY Redis is busy running a script":                                              false,
@@ -38,12 +33,12 @@ func TestErrorsOfServersAreTransientOrPermanent(t *testing.T) {
 		"CROSSSLOT Keys in request don't hash to the same slot":                            true,
 		"ERR unknown command 'evalsha'":                                                    true,
 	} {
-		if answered, permanent := fromServer(serverError(text)); !answered || permanent != wantPermanent {
-			t.Errorf("%s: answered %v, permanent %v, want permanent %v", text, answered, permanent, wantPermanent)
+		if replied, permanent := classifyError(serverError(text)); !replied || permanent != wantPermanent {
+			t.Errorf("%s: answered %v, permanent %v, want permanent %v", text, replied, permanent, wantPermanent)
 		}
 	}
 	for _, err := range []error{nil, redis.Nil, errors.New("EOF"), redis.ErrClosed} {
-		if answered, _ := fromServer(err); answered {
+		if replied, _ := classifyError(err); replied {
 			t.Errorf("%v was taken for a server's error", err)
 		}
 	}

@@ -18,22 +18,22 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const limit = 10 * time.Second
+const timeout = 10 * time.Second
 
 func open(t *testing.T, s *redistest.Server) *redisnode.Node {
 	t.Helper()
-	n := new(redisnode.ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, limit)
+	n := new(redisnode.ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, timeout)
 	nodetest.Serve(t, n)
 	return n
 }
 
 // redis-server and memnode must give the same answers to the same Lua scripts. Their clocks show the same time, and
 // move only when the suite says so.
-func TestConformance(t *testing.T) {
+func TestConformance_RandomOperations(t *testing.T) {
 	for i := range 2 {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()
-			mem := memnode.New("memnode", limit)
+			mem := memnode.New("memnode", timeout)
 			nodetest.Serve(t, mem)
 			mem.ClockRate(0)
 			s, clock := redistest.StartStill(t, mem.Now())
@@ -60,11 +60,11 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func TestTheEdgesOfEveryOperation(t *testing.T) {
+func TestConformance_EdgeCases(t *testing.T) {
 	nodetest.Table(t, open(t, redistest.Start(t, 1)[0]))
 }
 
-func TestAMastersRecordOfItself(t *testing.T) {
+func TestConformance_RestartRecord(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	nodetest.Memory(t, open(t, s), func(key string) { s.DB.Del(context.Background(), key) })
 }

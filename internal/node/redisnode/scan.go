@@ -50,7 +50,7 @@ func (n *Node) Scan(ctx context.Context, substring string, keep func(key string)
 	if redis.HasErrorPrefix(err, "NOPERM") && strings.Contains(err.Error(), "'scan'") {
 		err = fmt.Errorf("%w: listing needs the ACL permission +scan", err)
 	}
-	return s.keys, n.lane.own(err)
+	return s.keys, n.queue.maskContextError(err)
 }
 
 // scanNewConn runs s on a new connection. It never reconnects, as a cursor is meaningless after a restart or failover.
@@ -62,11 +62,11 @@ func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	d := newDialer(n.opt, n.lane.limit)
-	dialTimeout := time.AfterFunc(scanDialSteps*n.lane.limit, cancel) // a deadline on ctx would also end the connection
-	conn, err := n.open(ctx, d, n.opt)
+	d := newDialer(n.opt, n.queue.timeout)
+	dialTimeout := time.AfterFunc(scanDialSteps*n.queue.timeout, cancel) // a deadline on ctx would also end the connection
+	conn, err := n.openSession(ctx, d, n.opt)
 	if timedOut := !dialTimeout.Stop(); timedOut && err != nil {
-		return d.stalled()
+		return d.stallError()
 	}
 	if err != nil {
 		return err
@@ -77,17 +77,6 @@ func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
 	}
 	defer func() { _ = conn.Close() }()
 	return s.run(ctx, conn.client)
-}
-
-// addBackground registers work that Serve waits for. It reports false if the node is closed.
-func (n *Node) addBackground() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.lane.ctx.Err() != nil {
-		return false
-	}
-	n.background.Add(1)
-	return true
 }
 
 // keyScan collects the matching keys of one server, or of all shards of a cluster.

@@ -37,12 +37,12 @@ func (n *Node) SlotMode() SlotMode {
 
 // FoundSlots reports whether a login has found a master in mode AllSlots. From then on the restart guard is off on all
 // masters, because its keys are not in the slots of the locks.
-func (f *ServerRegistry) FoundSlots() bool { return f.unguarded.Load() != nil }
+func (r *ServerRegistry) FoundSlots() bool { return r.unguarded.Load() != nil }
 
 // sampleKey returns a key of an arbitrary lock. If the prefix has a hash tag, all such keys share a slot with those of
 // the restart guard, which then works on any master.
-func (f *ServerRegistry) sampleKey(i int) string {
-	keys, _ := node.NewKeys(f.Prefix, strconv.Itoa(i)) // fails only for a prefix that allows no name
+func (r *ServerRegistry) sampleKey(i int) string {
+	keys, _ := node.NewKeys(r.Prefix, strconv.Itoa(i)) // fails only for a prefix that allows no name
 	return keys.Fence
 }
 
@@ -53,8 +53,8 @@ func probeKeys(ctx context.Context, p redis.Pipeliner, keys ...string) *redis.Cm
 }
 
 // detectSlots sets the slot mode of n. crossErr is the result of probeKeys for keys of several locks.
-func (f *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
-	if crossErr != nil && !isAnswer(crossErr) {
+func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
+	if crossErr != nil && !isServerError(crossErr) {
 		return crossErr
 	}
 	if !isCrossSlot(crossErr) {
@@ -66,7 +66,7 @@ func (f *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *N
 	}
 	p := conn.Pipeline()
 	for i := range slotSamples {
-		probeKeys(ctx, p, f.sampleKey(i))
+		probeKeys(ctx, p, r.sampleKey(i))
 	}
 	replies, err := p.Exec(ctx)
 	if slices.ContainsFunc(replies, func(c redis.Cmder) bool { return redis.HasErrorPrefix(c.Err(), "MOVED") }) {
@@ -74,24 +74,24 @@ func (f *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *N
 		return nil
 	}
 	served := slices.ContainsFunc(replies, func(c redis.Cmder) bool { return c.Err() == nil })
-	if answered, permanent := fromServer(err); err != nil && (!answered || !served && !permanent) {
+	if replied, permanent := classifyError(err); err != nil && (!replied || !served && !permanent) {
 		return err
 	}
 	n.slotMode.Store(int32(AllSlots))
-	if f.unguarded.CompareAndSwap(nil, node.NewRestartGuard(f.Prefix, 0)) {
-		f.reportUnguarded(n, ErrSlots)
+	if r.unguarded.CompareAndSwap(nil, node.NewRestartGuard(r.Prefix, 0)) {
+		r.reportUnguarded(n, ErrSlots)
 	}
 	return nil
 }
 
-// adapt returns op as it must be sent over c: without the restart guard once [ServerRegistry.FoundSlots] holds. This cannot be
+// adaptToSlots returns op as it must be sent over c: without the restart guard once [ServerRegistry.FoundSlots] holds. This cannot be
 // decided earlier, as the first operations are queued before the first login.
-func adapt(c conn, op *node.Op) *node.Op {
+func adaptToSlots(c conn, op *node.Op) *node.Op {
 	own, ok := c.(*nodeConn)
-	if !ok || !own.node.fleet.FoundSlots() || !op.Guard.Enabled() && !op.Long {
+	if !ok || !own.node.registry.FoundSlots() || !op.Guard.Enabled() && !op.Long {
 		return op
 	}
 	plain := *op
-	plain.Guard, plain.Long = own.node.fleet.unguarded.Load(), false
+	plain.Guard, plain.Long = own.node.registry.unguarded.Load(), false
 	return &plain
 }

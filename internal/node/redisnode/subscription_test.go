@@ -19,13 +19,13 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-func TestAMessageIsHeardOnceASubscriptionIsConfirmed(t *testing.T) {
+func TestSubscription_DeliversOnceConfirmed(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	n := openLane(t, s)
-	e := &ear{events: make(chan event, 10)}
-	e.held.Lock()
-	stop := n.Listen(channel, e.heard, e.state)
-	e.held.Unlock()
+	n := openNode(t, s)
+	e := &eventRecorder{events: make(chan event, 10)}
+	e.mu.Lock()
+	stop := n.Listen(channel, e.onMessage, e.onState)
+	e.mu.Unlock()
 	e.wantUp(t)
 	e.wantMessage(t, s.DB, "a")
 	e.wantMessage(t, s.DB, "b")
@@ -35,9 +35,9 @@ func TestAMessageIsHeardOnceASubscriptionIsConfirmed(t *testing.T) {
 	e.wantQuiet(t, 50*time.Millisecond)
 }
 
-func TestMessagesKeepTheirOrder(t *testing.T) {
+func TestSubscription_PreservesOrder(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	e, _ := listen(t, openLane(t, s), nil)
+	e, _ := listen(t, openNode(t, s), nil)
 	e.wantUp(t)
 	const messages = 10_000
 	pipe := s.DB.Pipeline()
@@ -55,12 +55,12 @@ func TestMessagesKeepTheirOrder(t *testing.T) {
 }
 
 // go-redis must not log it either, as a node may be down for days.
-func TestADeadServerIsToldOnceAndIsHeardAgain(t *testing.T) {
+func TestSubscription_ReportsOutageOnce(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	var logged logger
 	redis.SetLogger(&logged)
 	defer redis.SetLogger(toStderr{})
-	e, _ := listen(t, openLane(t, s), nil)
+	e, _ := listen(t, openNode(t, s), nil)
 	e.wantUp(t)
 	s.Kill()
 	_ = e.wantDown(t)
@@ -75,9 +75,9 @@ func TestADeadServerIsToldOnceAndIsHeardAgain(t *testing.T) {
 }
 
 // go-redis would make another connection by itself, and nobody would hear whether it works.
-func TestALostConnectionIsMadeAgainOnce(t *testing.T) {
+func TestSubscription_ReconnectsOnce(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	e, _ := listen(t, openLane(t, s), nil)
+	e, _ := listen(t, openNode(t, s), nil)
 	e.wantUp(t)
 	s.DB.ClientKillByFilter(context.Background(), "TYPE", "pubsub")
 	_ = e.wantDown(t)
@@ -88,23 +88,23 @@ func TestALostConnectionIsMadeAgainOnce(t *testing.T) {
 	e.wantMessage(t, s.DB, "a")
 }
 
-func TestAServerThatWasNeverThereIsTold(t *testing.T) {
+func TestSubscription_ReportsRefusedDial(t *testing.T) {
 	redistest.Require(t)
 	s := &redistest.Server{Addr: "127.0.0.1:" + redistest.FreePort(t)}
-	e, _ := listen(t, openLane(t, s), nil)
+	e, _ := listen(t, openNode(t, s), nil)
 	if err := e.wantDown(t); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Error(err)
 	}
 	e.wantQuiet(t, time.Second)
 }
 
-func TestAFrozenServerIsNoticed(t *testing.T) {
+func TestSubscription_DetectsFrozenServer(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	e, _ := listen(t, openLimited(t, s, time.Second), func(l *listener) { l.quiet = short })
+	e, _ := listen(t, openWithTimeout(t, s, time.Second), func(l *subscription) { l.pingInterval = shortTimeout })
 	e.wantUp(t)
 	s.Freeze()
 	defer s.Thaw()
-	if err := e.wantDown(t); !errors.Is(err, errNoAnswer) {
+	if err := e.wantDown(t); !errors.Is(err, errNoReply) {
 		t.Error(err)
 	}
 	e.wantQuiet(t, 2*time.Second) // it can connect, but nothing is confirmed
@@ -113,29 +113,29 @@ func TestAFrozenServerIsNoticed(t *testing.T) {
 	e.wantMessage(t, s.DB, "a")
 }
 
-func TestASubscriptionThatIsNotConfirmedIsNone(t *testing.T) {
-	s := &redistest.Server{Addr: fake(t)}
-	e, _ := listen(t, openLimited(t, s, short), nil)
-	if err := e.wantDown(t); !errors.Is(err, errNoAnswer) {
+func TestSubscription_RequiresConfirmation(t *testing.T) {
+	s := &redistest.Server{Addr: startSubscribeServer(t)}
+	e, _ := listen(t, openWithTimeout(t, s, shortTimeout), nil)
+	if err := e.wantDown(t); !errors.Is(err, errNoReply) {
 		t.Error(err)
 	}
-	e.wantQuiet(t, 3*short)
+	e.wantQuiet(t, 3*shortTimeout)
 }
 
-func TestAServerThatIsFrozenFromTheBeginningIsTold(t *testing.T) {
+func TestSubscription_ReportsHungHandshake(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.Freeze()
 	defer s.Thaw()
-	e, _ := listen(t, openLimited(t, s, time.Second), nil)
+	e, _ := listen(t, openWithTimeout(t, s, time.Second), nil)
 	_ = e.wantDown(t)
 	s.Thaw()
 	e.wantUp(t)
 }
 
-func TestSilenceIsNoFailure(t *testing.T) {
+func TestSubscription_PingsWhenIdle(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	before := s.Calls("ping")
-	e, _ := listen(t, openLane(t, s), func(l *listener) { l.quiet = short / 10 })
+	e, _ := listen(t, openNode(t, s), func(l *subscription) { l.pingInterval = shortTimeout / 10 })
 	e.wantUp(t)
 	redistest.Eventually(t, "the server is asked now and then", func() bool { return s.Calls("ping")-before >= 5 })
 	e.wantMessage(t, s.DB, "a")
@@ -145,30 +145,30 @@ func TestSilenceIsNoFailure(t *testing.T) {
 }
 
 // A time limit in the middle of a message would lose it.
-func TestAMessageInPiecesIsHeard(t *testing.T) {
+func TestSubscription_ReadsFragmentedMessage(t *testing.T) {
 	confirmed := "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n"
-	addr := fake(t, confirmed, "*3\r\n$7\r\nmessage\r\n$9\r\nlock", ":wake\r\n$1\r\na\r\n")
+	addr := startSubscribeServer(t, confirmed, "*3\r\n$7\r\nmessage\r\n$9\r\nlock", ":wake\r\n$1\r\na\r\n")
 	n := serve(t, new(ServerRegistry).Open("fake", &redis.Options{Addr: addr}, time.Minute))
-	e, _ := listen(t, n, func(l *listener) { l.quiet = short / 4 })
+	e, _ := listen(t, n, func(l *subscription) { l.pingInterval = shortTimeout / 4 })
 	e.wantUp(t)
 	if ev := e.next(t); ev.message != "a" {
 		t.Fatalf("%+v", ev)
 	}
 }
 
-func TestAForbiddenChannelIsToldOnceUntilItIsGranted(t *testing.T) {
+func TestSubscription_RetriesDeniedChannel(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >secret ~* +@all resetchannels")
 	n := openAs(t, s, "x", "secret")
-	eager, _ := listen(t, n, func(l *listener) { l.permanent = short / 10 })
+	eager, _ := listen(t, n, func(l *subscription) { l.permanentBackoff = shortTimeout / 10 })
 	patient, _ := listen(t, n, nil)
-	for _, e := range []*ear{eager, patient} {
+	for _, e := range []*eventRecorder{eager, patient} {
 		if err := e.wantDown(t); !redis.HasErrorPrefix(err, "NOPERM") || strings.Contains(err.Error(), "secret") {
 			t.Error(err)
 		}
 	}
-	eager.wantQuiet(t, short)
-	a := newAnswers()
+	eager.wantQuiet(t, shortTimeout)
+	a := newVoteRecorder()
 	n.Put(call(a, node.Acquire, "x", "a"))
 	if v := a.next(t); v.Verdict != node.Granted {
 		t.Errorf("the lane: %+v", v)
@@ -176,57 +176,57 @@ func TestAForbiddenChannelIsToldOnceUntilItIsGranted(t *testing.T) {
 	s.ACL(t, "x &"+channel) // Redis 6.2 does not disconnect a user who loses allchannels
 	eager.wantUp(t)
 	eager.wantMessage(t, s.DB, "a")
-	patient.wantQuiet(t, short)        // it tries again only after permanentWait
+	patient.wantQuiet(t, shortTimeout) // it tries again only after permanentWait
 	s.ACL(t, "x resetchannels &other") // this disconnects the user
 	_ = eager.wantDown(t)
 }
 
-func TestAForbiddenPingIsAnAnswer(t *testing.T) {
+func TestSubscription_ToleratesDeniedPing(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >secret ~* &* +@all -ping")
-	e, _ := listen(t, openAs(t, s, "x", "secret"), func(l *listener) { l.quiet = short / 10 })
+	e, _ := listen(t, openAs(t, s, "x", "secret"), func(l *subscription) { l.pingInterval = shortTimeout / 10 })
 	e.wantUp(t)
-	e.wantQuiet(t, 3*short)
+	e.wantQuiet(t, 3*shortTimeout)
 	e.wantMessage(t, s.DB, "a")
 }
 
-func TestAWrongPasswordIsToldOnce(t *testing.T) {
+func TestSubscription_ReportsWrongPasswordOnce(t *testing.T) {
 	s := redistest.Start(t, 1, "--requirepass", "right")[0]
 	for password, want := range map[string]string{"wrong": "WRONGPASS", "": "NOAUTH"} {
-		e, _ := listen(t, openAs(t, s, "", password), func(l *listener) { l.permanent = short / 10 })
+		e, _ := listen(t, openAs(t, s, "", password), func(l *subscription) { l.permanentBackoff = shortTimeout / 10 })
 		if err := e.wantDown(t); !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "wrong ") {
 			t.Error(err)
 		}
-		e.wantQuiet(t, short)
+		e.wantQuiet(t, shortTimeout)
 	}
 }
 
-func TestStopInterrupts(t *testing.T) {
+func TestSubscription_StopInterrupts(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >p ~* +@all resetchannels")
 	release := make(chan struct{})
 	defer close(release)
-	dialling := make(chan struct{}, attempts)
+	dialing := make(chan struct{}, maxDials)
 	hang := func(context.Context, string, string) (net.Conn, error) {
-		dialling <- struct{}{}
+		dialing <- struct{}{}
 		<-release
-		return nil, errLost
+		return nil, errConnLost
 	}
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: time.Second})
 	t.Cleanup(func() { _ = user.Close() })
-	open := func(opt redis.Options) served { return serve(t, new(ServerRegistry).Open("", &opt, time.Minute)) }
+	open := func(opt redis.Options) servedNode { return serve(t, new(ServerRegistry).Open("", &opt, time.Minute)) }
 	for name, tt := range map[string]struct {
-		node   served
+		node   servedNode
 		frozen bool
-		until  func(e *ear)
+		until  func(e *eventRecorder)
 	}{
-		"a dial that heeds nothing": {open(redis.Options{Dialer: hang}), false, func(*ear) { <-dialling }},
-		"a handshake":               {open(redis.Options{Addr: s.Addr}), true, func(e *ear) { e.wantQuiet(t, short/2) }},
-		"a confirmation":            {open(redis.Options{Addr: fake(t)}), false, func(e *ear) { e.wantQuiet(t, short/2) }},
-		"a user's silence":          {serve(t, Wrap("", user, limit)), false, func(e *ear) { e.wantUp(t) }},
-		"silence":                   {open(redis.Options{Addr: s.Addr}), false, func(e *ear) { e.wantUp(t) }},
-		"a wait":                    {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *ear) { _ = e.wantDown(t) }},
-		"a user's handshake":        {serve(t, Wrap("", user, limit)), true, func(e *ear) { e.wantQuiet(t, short/2) }},
+		"a dial that heeds nothing": {open(redis.Options{Dialer: hang}), false, func(*eventRecorder) { <-dialing }},
+		"a handshake":               {open(redis.Options{Addr: s.Addr}), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a confirmation":            {open(redis.Options{Addr: startSubscribeServer(t)}), false, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a user's silence":          {serve(t, Wrap("", user, timeout)), false, func(e *eventRecorder) { e.wantUp(t) }},
+		"silence":                   {open(redis.Options{Addr: s.Addr}), false, func(e *eventRecorder) { e.wantUp(t) }},
+		"a wait":                    {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *eventRecorder) { _ = e.wantDown(t) }},
+		"a user's handshake":        {serve(t, Wrap("", user, timeout)), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.frozen {
@@ -242,9 +242,9 @@ func TestStopInterrupts(t *testing.T) {
 	}
 }
 
-func TestNothingIsCalledAfterAnyStopHasReturned(t *testing.T) {
+func TestSubscription_NoCallbackAfterStop(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	n := openLane(t, s)
+	n := openNode(t, s)
 	var publisher, stops sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
 	publisher.Go(func() {
@@ -254,7 +254,7 @@ func TestNothingIsCalledAfterAnyStopHasReturned(t *testing.T) {
 	})
 	for range 20 {
 		var stopped atomic.Bool
-		heard := make(chan struct{}, 1)
+		received := make(chan struct{}, 1)
 		called := func() {
 			runtime.Gosched()
 			if stopped.Load() {
@@ -264,11 +264,11 @@ func TestNothingIsCalledAfterAnyStopHasReturned(t *testing.T) {
 		stop := n.Listen(channel, func(string) {
 			called()
 			select {
-			case heard <- struct{}{}:
+			case received <- struct{}{}:
 			default:
 			}
 		}, func(error) { called() })
-		<-heard
+		<-received
 		for range 5 {
 			stops.Go(func() {
 				stop()
@@ -282,10 +282,10 @@ func TestNothingIsCalledAfterAnyStopHasReturned(t *testing.T) {
 	publisher.Wait()
 }
 
-func TestManyListenersLeaveNothingBehind(t *testing.T) {
+func TestSubscription_DoesNotLeak(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	n := openLane(t, s)
-	a := newAnswers()
+	n := openNode(t, s)
+	a := newVoteRecorder()
 	n.Put(call(a, node.Verify, "x", "a"))
 	a.next(t)
 	s.WaitUp()
@@ -305,15 +305,15 @@ func TestManyListenersLeaveNothingBehind(t *testing.T) {
 	}
 }
 
-func TestTheUsersClientStaysOpen(t *testing.T) {
+func TestSubscription_LeavesWrappedClientOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		s := redistest.Start(t, 1)[0]
 		user := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol})
-		n := serve(t, Wrap("user", user, limit))
-		e, stop := listen(t, n, func(l *listener) { l.quiet = short / 10 })
+		n := serve(t, Wrap("user", user, timeout))
+		e, stop := listen(t, n, func(l *subscription) { l.pingInterval = shortTimeout / 10 })
 		e.wantUp(t)
 		e.wantMessage(t, user, "a")
-		e.wantQuiet(t, short)
+		e.wantQuiet(t, shortTimeout)
 		s.DB.ClientKillByFilter(context.Background(), "TYPE", "pubsub")
 		_ = e.wantDown(t)
 		e.wantUp(t)
@@ -328,15 +328,15 @@ func TestTheUsersClientStaysOpen(t *testing.T) {
 	}
 }
 
-func TestCloseEndsTheListenersThatAreLeft(t *testing.T) {
+func TestSubscription_EndsWithNode(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	n := openLane(t, s)
+	n := openNode(t, s)
 	up, _ := listen(t, n, nil)
 	up.wantUp(t)
 	s.Freeze()
 	defer s.Thaw()
-	begun, _ := listen(t, n, func(l *listener) { l.limit = time.Minute })
-	begun.wantQuiet(t, short/2) // it is in the handshake
+	begun, _ := listen(t, n, func(l *subscription) { l.timeout = time.Minute })
+	begun.wantQuiet(t, shortTimeout/2) // it is in the handshake
 	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
@@ -344,7 +344,7 @@ func TestCloseEndsTheListenersThatAreLeft(t *testing.T) {
 		t.Error("Close has not waited for the listeners")
 	}
 	after, stop := listen(t, n, nil)
-	for _, e := range []*ear{up, begun, after} {
+	for _, e := range []*eventRecorder{up, begun, after} {
 		if err := e.wantDown(t); !errors.Is(err, errClosed) {
 			t.Error(err)
 		}

@@ -1,0 +1,45 @@
+package memnode_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+)
+
+func TestStore_KeyOutlivesLastMillisecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnode.New("m", timeout)
+		nodetest.Ask(n, acquire(t, "a", 50*time.Millisecond))
+		time.Sleep(50 * time.Millisecond)
+		if v := nodetest.Ask(n, acquire(t, "b", time.Second)); v.Reason != node.Held || v.TTL != 0 {
+			t.Errorf("in its last millisecond: %+v", v)
+		}
+		time.Sleep(time.Millisecond)
+		if v := nodetest.Ask(n, acquire(t, "b", time.Second)); v.Verdict != node.Granted {
+			t.Errorf("after it: %+v", v)
+		}
+	})
+}
+
+// Nobody may ever ask for a name again. Its lock must not stay in memory.
+func TestStore_PurgesExpiredKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnode.New("m", timeout)
+		for i := range 30_000 {
+			op := acquire(t, "a", 10*time.Millisecond)
+			op.Keys[0], _ = node.NewKeys("lock", string(rune(i)))
+			op.CounterTTL = 10 * time.Millisecond
+			nodetest.Ask(n, op)
+			if i%1000 == 0 {
+				time.Sleep(20 * time.Millisecond)
+			}
+		}
+		if size := n.Size(); size > 10_000 {
+			t.Errorf("%d keys are kept, all but the last 2,000 have expired", size)
+		}
+	})
+}

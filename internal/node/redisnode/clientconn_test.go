@@ -1,0 +1,95 @@
+package redisnode
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// lossyConn loses the reply to INCR.
+type lossyConn struct {
+	net.Conn
+	lose bool
+}
+
+func (c *lossyConn) Write(p []byte) (int, error) {
+	c.lose = bytes.Contains(p, []byte("INCR"))
+	return c.Conn.Write(p)
+}
+
+func (c *lossyConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.lose {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func TestClientConn_TimesOut(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // it would wait for ever
+	t.Cleanup(func() { _ = user.Close() })
+	n := serve(t, Wrap("user", user, shortTimeout))
+	s.Freeze()
+	defer s.Thaw()
+	a := newVoteRecorder()
+	n.Put(call(a, node.Acquire, "x", "a"))
+	if v := a.next(t); v.Delivery != node.InDoubt || !errors.Is(v.Err, errNoReply) {
+		t.Errorf("%+v", v)
+	}
+}
+
+// A silent retry would hide that the first command is in doubt. This sets the minimum version of go-redis.
+func TestClientConn_DisablesClusterRetries(t *testing.T) {
+	servers, _ := redistest.StartCluster(t, 1)
+	client := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{servers[0].Addr},
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return &lossyConn{Conn: conn}, err
+		},
+	})
+	defer client.Close()
+	p, err := serve(t, Wrap("cluster", client, timeout)).newClientConn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(p.Send("INCR", "runs"), p.Flush())
+	if runs := servers[0].DB.Get(t.Context(), "runs").Val(); runs != "1" || err == nil {
+		t.Errorf("ran %s times with error %v, want once with an error", runs, err)
+	}
+}
+
+// go-redis repeats a command whose answer was lost, unless it is told not to. A repeated script would draw two
+// numbers, and count twice.
+func TestClientConn_DisablesRetries(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: shortTimeout}) // three retries by default
+	t.Cleanup(func() { _ = user.Close() })
+	n := serve(t, Wrap("user", user, timeout))
+	a := newVoteRecorder()
+	n.Put(call(a, node.Acquire, "x", "a"))
+	a.next(t)
+	before := s.Calls("evalsha")
+	s.Freeze()
+	n.Put(call(a, node.Acquire, "x", "a"))
+	v := a.next(t)
+	s.Thaw()
+	if v.Delivery != node.InDoubt {
+		t.Fatalf("%+v", v)
+	}
+	redistest.Eventually(t, "the late command ran", func() bool { return s.Calls("evalsha") > before })
+	time.Sleep(shortTimeout) // a repeated command would come now
+	if ran := s.Calls("evalsha") - before; ran != 1 {
+		t.Errorf("the command ran %d times", ran)
+	}
+}

@@ -1,0 +1,36 @@
+package redisnode
+
+import (
+	"context"
+	"net"
+	"net/http/httptrace"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func TestDial_SlowLookupFinishes(t *testing.T) {
+	for _, lookup := range []time.Duration{3 * nodeTimeout, 10 * nodeTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			s := new(pipeServer)
+			n := s.open(t, redis.Options{Addr: "master.test:1", Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+					trace.DNSStart(httptrace.DNSStartInfo{})
+					defer trace.DNSDone(httptrace.DNSDoneInfo{})
+				}
+				return s.dial(ctx, network, addr)
+			}})
+			s.dialDelay.Store(int64(lookup))
+			if lookup > 4*nodeTimeout {
+				if err := verify(n); err == nil || !strings.Contains(err.Error(), "DNS lookup for master.test") {
+					t.Errorf("during the lookup: %v", err)
+				}
+				time.Sleep(lookup)
+			}
+			wantReply(t, n, lookup)
+		})
+	}
+}

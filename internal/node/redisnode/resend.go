@@ -1,0 +1,67 @@
+package redisnode
+
+import (
+	"slices"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// answerOrResend answers a call, unless it must be sent again. An acquire must not come after its own release. So if one call is
+// sent again, all later ones are too. What was granted stands, but a release may have come too early.
+func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
+	defer p.pending.Done()
+	if len(p.resends) == 0 && !resend {
+		c.Answer(v)
+		return
+	}
+	op := c.Op
+	if v.Ticket > 0 && op.Ticket != nil && op.Ticket.New {
+		c.Op = withStoredTicket(*op)
+	}
+	if v.Verdict == node.Granted {
+		if op.Kind == node.Acquire {
+			p.cancelResends(op.Holder)
+		}
+		c.Answer(v)
+		c = &node.Call{Op: op}
+	}
+	if v.Verdict != node.Granted || op.Kind != node.Acquire {
+		p.resends = append(p.resends, c)
+	}
+	p.needsResend.Store(true)
+	p.queue.wake()
+}
+
+// withStoredTicket returns op for a server that has its ticket. A grant does not remove a ticket that counts as new,
+// which would then block other waiters until it expires.
+func withStoredTicket(op node.Op) *node.Op {
+	ticket := *op.Ticket
+	ticket.New = false
+	op.Ticket, op.Cache = &ticket, nil
+	return &op
+}
+
+// cancelResends refuses the acquires of holder that wait to be sent again. A later one was granted, and they would move its
+// permit to another slot (I2).
+func (p *pipelinedConn) cancelResends(holder string) {
+	p.resends = slices.DeleteFunc(p.resends, func(c *node.Call) bool {
+		if c.Op.Kind != node.Acquire || c.Op.Holder != holder {
+			return false
+		}
+		c.Answer(node.Vote{Verdict: node.Refused, Reason: node.Tombstoned})
+		return true
+	})
+}
+
+// flushResends waits for all answers, and sends the calls in again until none is left.
+func (p *pipelinedConn) flushResends() {
+	p.pending.Wait()
+	for p.needsResend.Swap(false) {
+		resends, withSource := p.resends, p.noScript
+		p.resends, p.noScript = nil, false
+		for calls := range slices.Chunk(resends, maxInflight) {
+			p.send(calls, withSource)
+			p.pending.Wait()
+		}
+	}
+}

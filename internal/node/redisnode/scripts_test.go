@@ -1,0 +1,153 @@
+package redisnode_test
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// readerOp returns a step of a waiting reader.
+func readerOp(kind node.Kind) *node.Op {
+	keys, _ := node.NewKeys("lock", "a") // the name is valid
+	ticket := &node.Ticket{Waiter: "reader", Channel: "c", Number: 10, Fair: true, Settled: true}
+	return &node.Op{
+		Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)},
+		Holder: "h", TTL: time.Minute, Ticket: ticket, Tickets: []*node.Ticket{ticket},
+	}
+}
+
+func TestQueue_RenewsTicketsWhenOutOfMemory(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	if err := s.DB.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if v := nodetest.Ask(open(t, s), readerOp(node.Renew)); v.Verdict != node.Granted {
+		t.Errorf("%+v", v)
+	}
+}
+
+// Earlier releases do not reset the mark up to which the queue has only readers.
+func TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease(t *testing.T) {
+	s, _ := redistest.StartStill(t, time.Now())
+	n, ctx, keys := open(t, s), t.Context(), readerOp(node.Enqueue).Keys[0]
+	nodetest.Ask(n, readerOp(node.Enqueue))
+	passing := readerOp(node.Acquire)
+	passing.Holder, passing.Ticket = "other", nil
+	nodetest.Ask(n, passing)
+	metadata := s.DB.HGetAll(ctx, keys.Waiters).Val()
+	if metadata["readers"] == "" {
+		t.Fatalf("no mark in %q", metadata)
+	}
+	s.DB.ZAdd(ctx, keys.Queue, redis.Z{Score: 1, Member: "writer"})
+	s.DB.HSet(ctx, keys.Waiters, "writer", strings.Replace(metadata["reader"], "R", "W", 1))
+	if v := nodetest.Ask(n, readerOp(node.Acquire)); v.Reason != node.Ahead {
+		t.Errorf("%+v", v)
+	}
+}
+
+// Every waiter can get the lock, and they come in the worst order: last first. The server's clock stands still, so no
+// ticket expires.
+func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
+	s, _ := redistest.StartStill(t, time.Now())
+	n := open(t, s)
+	commands := func() int {
+		total, err := strconv.Atoi(s.DB.InfoMap(t.Context(), "stats").Item("Stats", "total_commands_processed"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return total
+	}
+	perWaiter := func(p node.Primitive, waiters int) int {
+		keys, _ := node.NewKeys("lock", strconv.Itoa(waiters)) // the name is valid
+		op := node.Op{Primitive: p, Keys: []node.Keys{keys.For(p)}, Permits: waiters, Slot: -1, Ranked: true, TTL: time.Minute}
+		for i := range waiters {
+			op.Tickets = append(op.Tickets, &node.Ticket{Waiter: strconv.Itoa(i), Number: int64(1 + i), Fair: true, Settled: true})
+		}
+		step := func(kind node.Kind) {
+			op.Kind = kind
+			if v := nodetest.Ask(n, new(op)); v.Verdict != node.Granted {
+				t.Fatalf("%v %v: %+v", p, kind, v)
+			}
+		}
+		step(node.Renew)
+		before := commands()
+		for _, ticket := range slices.Backward(op.Tickets) {
+			op.Holder, op.Ticket = ticket.Waiter, ticket
+			step(node.Enqueue)
+			step(node.Acquire)
+			op.Ticket = nil
+			step(node.Release)
+		}
+		return (commands() - before) / waiters
+	}
+	for _, p := range []node.Primitive{node.Semaphore, node.Reader} {
+		if few, many := perWaiter(p, 100), perWaiter(p, 1000); many > few*11/10 {
+			t.Errorf("%v: %d commands for each of 100 waiters, %d for each of 1,000", p, few, many)
+		}
+	}
+}
+
+// After a plain restart, a master has forgotten only locks from before the start of its process. If anything else may
+// have happened, the silence counts from now.
+func TestQuarantine_CountsFromProcessStart(t *testing.T) {
+	record := node.RecordKey("x")
+	earlier := strings.Repeat("e", 40) // the process before
+	for name, tt := range map[string]struct {
+		happened func(db *redis.Client)
+		restart  bool
+	}{
+		"it restarted empty":          {func(*redis.Client) {}, true},
+		"it restarted with its data":  {func(db *redis.Client) { db.Set(t.Context(), record, earlier, 0) }, true},
+		"it was silent, and restarts": {func(db *redis.Client) { db.Set(t.Context(), record, earlier+" old 5 60000", 0) }, true},
+		"it was flushed": {func(db *redis.Client) {
+			db.Set(t.Context(), record, earlier, 0)
+			db.FlushAll(t.Context())
+		}, false},
+		"it was flushed, and its counters reset": {func(db *redis.Client) {
+			db.Set(t.Context(), record, earlier, 0)
+			db.FlushAll(t.Context())
+			db.ConfigResetStat(t.Context())
+		}, false},
+		"it was flushed and saved": {func(db *redis.Client) {
+			db.Set(t.Context(), record, earlier, 0)
+			db.FlushAll(t.Context())
+			db.Save(t.Context())
+		}, false},
+		"its record was evicted": {func(db *redis.Client) {
+			db.Set(t.Context(), record, earlier, 0)
+			db.Del(t.Context(), record)
+		}, false},
+		"it was a replica": {func(db *redis.Client) {
+			db.ReplicaOf(t.Context(), "127.0.0.1", "1")
+			db.ReplicaOf(t.Context(), "NO", "ONE")
+			db.Set(t.Context(), record, earlier, 0)
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// Redis counts full seconds. So here it thinks that it is almost a second older than it is.
+			start := time.Now().Truncate(time.Second).Add(900 * time.Millisecond)
+			s, clock := redistest.StartStill(t, start)
+			now := start.Add(time.Hour + 200*time.Millisecond)
+			clock.Set(now)
+			redistest.Eventually(t, "the server knows its age", func() bool {
+				return strings.Contains(s.DB.Info(t.Context(), "server").Val(), "uptime_in_seconds:3601")
+			})
+			tt.happened(s.DB)
+			guard := node.NewRestartGuard("x", time.Minute)
+			op := &node.Op{Kind: node.Check, Guard: guard, Floor: now.UnixMicro()}
+			since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine()
+			if restart := since.Before(start.Add(2 * time.Second)); restart != tt.restart || since.Before(start) || since.After(now) {
+				t.Errorf("the silence counts from %v after the start of the process", since.Sub(start))
+			}
+		})
+	}
+}

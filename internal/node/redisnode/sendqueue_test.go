@@ -1,0 +1,179 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+func TestSendQueue_IsFIFO(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	a := newVoteRecorder()
+	const calls = 3000
+	var sent []*node.Call
+	for i := range calls {
+		c := call(a, node.Acquire, fmt.Sprint(i/2), "h")
+		if i%2 == 1 {
+			c = call(a, node.Release, fmt.Sprint(i/2), "h")
+		}
+		sent = append(sent, c)
+		n.Put(c)
+	}
+	for i := range calls {
+		if v := a.next(t); v.Verdict != node.Granted {
+			t.Fatalf("answer %d: %+v", i, v)
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !slices.Equal(a.calls, sent) {
+		t.Error("the answers are out of order")
+	}
+	if keys := s.Keys("lock:*"); len(keys) != 0 {
+		t.Errorf("%d locks are left", len(keys))
+	}
+}
+
+func TestSendQueue_DeadNodeLeavesNothingInDoubt(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	a := newVoteRecorder()
+	n.Put(call(a, node.Verify, "x", "a"))
+	a.next(t)
+	s.Kill()
+	n.Put(call(a, node.Acquire, "x", "a")) // may be sent over the dead connection
+	a.next(t)
+	redistest.Eventually(t, "the error says that nobody listens", func() bool {
+		n.Put(call(a, node.Acquire, "x", "a"))
+		v := a.next(t)
+		if v.Delivery != node.Unsent {
+			t.Fatalf("%+v", v)
+		}
+		return errors.Is(v.Err, syscall.ECONNREFUSED)
+	})
+	s.Restart()
+	s.WaitUp()
+	redistest.Eventually(t, "the node is used again", func() bool {
+		n.Put(call(a, node.Acquire, "x", "a"))
+		return a.next(t).Verdict == node.Granted
+	})
+}
+
+func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openWithTimeout(t, s, shortTimeout)
+	a := newVoteRecorder()
+	n.Put(call(a, node.Verify, "x", "a"))
+	a.next(t)
+	s.Freeze()
+	defer s.Thaw()
+	n.Put(call(a, node.Acquire, "x", "a"))
+	v := a.next(t)
+	if v.Delivery != node.InDoubt {
+		t.Fatalf("%+v", v)
+	}
+	if errors.Is(v.Err, context.DeadlineExceeded) {
+		t.Errorf("the lane's own limit looks like the caller's: %v", v.Err)
+	}
+	// From now on, the lane asks whether the node is there before it sends anything.
+	n.Put(call(a, node.Acquire, "x", "b"))
+	if v := a.next(t); v.Delivery != node.Unsent {
+		t.Errorf("while frozen: %+v", v)
+	}
+	s.Thaw()
+	redistest.Eventually(t, "the node is used again", func() bool {
+		n.Put(call(a, node.Verify, "x", "b"))
+		return a.next(t).Err == nil
+	})
+}
+
+func TestSendQueue_IsBounded(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	a := newVoteRecorder()
+	n.Put(call(a, node.Verify, "x", "a"))
+	a.next(t)
+	s.Freeze()
+	defer s.Thaw()
+	full := 0
+	const calls = maxQueued + maxInflight + 1000
+	for range calls {
+		n.Put(call(a, node.Verify, "x", "a"))
+	}
+	given := newVoteRecorder()
+	n.Put(call(given, node.Release, "x", "a"))
+	_ = n.Close() // answers the other calls
+	for range calls {
+		if v := a.next(t); errors.Is(v.Err, node.ErrQueueFull) {
+			full++
+		}
+	}
+	if v := given.next(t); errors.Is(v.Err, node.ErrQueueFull) {
+		t.Error("a release found no room")
+	}
+	if full < 1000 || full > 1000+maxInflight {
+		t.Errorf("%d of %d calls were turned away", full, calls)
+	}
+}
+
+func TestSendQueue_SkipsDroppedCall(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	a := newVoteRecorder()
+	n.Put(call(a, node.Verify, "x", "a"))
+	a.next(t)
+	s.Freeze()
+	for range maxInflight {
+		n.Put(call(a, node.Verify, "x", "a"))
+	}
+	redistest.Eventually(t, "all are in flight", func() bool {
+		n.queue.mu.Lock()
+		defer n.queue.mu.Unlock()
+		return len(n.queue.calls) == 0
+	})
+	late := call(a, node.Acquire, "x", "a")
+	n.Put(late)
+	if !late.Drop() {
+		t.Fatal("it was sent already")
+	}
+	s.Thaw()
+	for range maxInflight {
+		a.next(t)
+	}
+	n.Put(call(a, node.Verify, "x", "a"))
+	if v := a.next(t); v.Reason != node.Missing {
+		t.Errorf("the dropped acquire was sent: %+v", v)
+	}
+}
+
+func TestSendQueue_CloseFailsQueuedCalls(t *testing.T) {
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	a := newVoteRecorder()
+	n.Put(call(a, node.Verify, "x", "a"))
+	a.next(t)
+	s.Freeze()
+	defer s.Thaw()
+	for range 10 {
+		n.Put(call(a, node.Acquire, "x", "a"))
+	}
+	if err := n.Close(); err != nil { // does not wait for the node, or the answers would name the limit
+		t.Error(err)
+	}
+	for range 10 {
+		if v := a.next(t); v.Verdict != node.Unknown || !errors.Is(v.Err, errClosed) {
+			t.Errorf("%+v", v)
+		}
+	}
+	n.Put(call(a, node.Acquire, "x", "a"))
+	if v := a.next(t); v.Delivery != node.Unsent {
+		t.Errorf("after Close: %+v", v)
+	}
+}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// commands are the Redis commands that the scripts use, with only what the scripts need. The conformance suite compares
-// them with a real server. An answer is a string, an int, a list of these, or nil.
+// commands implements the subset of Redis that the scripts use. The conformance suite compares it with a real server. A
+// reply is a string, an int, nil, or a slice of these.
 var commands = map[string]func(s *store, args []string) any{
 	"TIME": func(s *store, _ []string) any {
 		return []any{strconv.FormatInt(s.now.Unix(), 10), strconv.Itoa(s.now.Nanosecond() / 1000)}
@@ -126,7 +126,7 @@ var commands = map[string]func(s *store, args []string) any{
 	"ZREMRANGEBYSCORE": func(s *store, args []string) any { return s.removeMembers(args[0], scoreFilter(args[1], args[2])) },
 }
 
-// info returns what the scripts read from INFO. Redis counts full seconds.
+// info returns the INFO fields that the scripts read. As in Redis, times are in whole seconds.
 func (s *store) info() string {
 	changes := 0
 	if s.dirty {
@@ -137,7 +137,7 @@ func (s *store) info() string {
 		s.runID, s.now.Unix()-s.started.Unix(), changes, s.started.Unix(), 0)
 }
 
-// getString returns the string in a key, or nil if there is none.
+// getString returns the value of key, or nil if it does not exist.
 func (s *store) getString(key string) any {
 	if e, ok := s.find(key); ok {
 		return e.text
@@ -145,7 +145,7 @@ func (s *store) getString(key string) any {
 	return nil
 }
 
-// hashField returns a hashField of a hash, or nil if there is none.
+// hashField returns the named field of a hash, or nil if it does not exist.
 func hashField(e entry, name string) any {
 	if value, ok := e.fields[name]; ok {
 		return value
@@ -153,7 +153,7 @@ func hashField(e entry, name string) any {
 	return nil
 }
 
-// removeMembers removes members of a sorted set. If none is left, it removes the key too.
+// removeMembers removes the matching members of a sorted set, and the key if the set becomes empty.
 func (s *store) removeMembers(key string, match func(m member) bool) (removed int) {
 	e := s.get(key)
 	before := len(e.set)
@@ -168,7 +168,7 @@ func (s *store) removeMembers(key string, match func(m member) bool) (removed in
 	return before - len(e.set)
 }
 
-// rangeByScore returns the members of a sorted set with a score from least to most.
+// rangeByScore returns the members of a sorted set with scores from lo to hi.
 func (e entry) rangeByScore(lo, hi string) (found []member) {
 	match := scoreFilter(lo, hi)
 	for _, m := range e.set {
@@ -179,8 +179,7 @@ func (e entry) rangeByScore(lo, hi string) (found []member) {
 	return found
 }
 
-// scoreFilter returns a function that reports whether a member has a score from least to most. A limit that begins with a (
-// is left out itself.
+// scoreFilter returns a predicate for scores from lo to hi. A bound prefixed with "(" is exclusive.
 func scoreFilter(lo, hi string) func(m member) bool {
 	from, to := parseScoreBound(lo, 1), parseScoreBound(hi, -1)
 	return func(m member) bool { return from <= m.score && m.score <= to }
@@ -208,7 +207,7 @@ func parseScoreBound(text string, next int64) int64 {
 	return parseInt(text)
 }
 
-// parseIndex returns a place in a list of n. A negative one counts from the end.
+// parseIndex parses an index into n elements. A negative index counts from the end.
 func parseIndex(text string, n int) int {
 	i := int(parseInt(text))
 	if i < 0 {
@@ -217,7 +216,7 @@ func parseIndex(text string, n int) int {
 	return i
 }
 
-// parseInt reads a whole parseInt. The scripts write no others.
+// parseInt ignores errors, since the scripts pass only integers.
 func parseInt(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64)
 	return n

@@ -17,11 +17,11 @@ import (
 type interpreter struct {
 	state *lua.LState
 	store *store // of the master whose script runs
-	keys  []any  // that the script has declared
+	keys  []any  // declared by the running script
 }
 
-// interpreters are shared by all masters, as making one takes as long as many scripts. (With the race detector, a
-// sync.Pool would drop every fourth.)
+// interpreters is a free list shared by all masters, since creating an interpreter costs as much as many script runs.
+// Under the race detector, a sync.Pool would drop one in four.
 var interpreters = make(chan *interpreter, 16)
 
 func newInterpreter() *interpreter {
@@ -33,15 +33,15 @@ func newInterpreter() *interpreter {
 	redis := in.state.NewTable()
 	call := in.state.NewFunction(in.call)
 	redis.RawSetString("call", call)
-	redis.RawSetString("pcall", call) // none of our commands fails here
+	redis.RawSetString("pcall", call) // the emulated commands never fail
 	in.state.SetGlobal("redis", redis)
 	return in
 }
 
-// programs are the compiled scripts, by digest.
+// programs caches compiled scripts by digest.
 var programs sync.Map
 
-// compile returns a script that is ready to run. It compiles each text only once.
+// compile returns the bytecode of s, from the cache if possible.
 func compile(s *script.Script) (*lua.FunctionProto, error) {
 	known, _ := programs.Load(s.Digest)
 	if program, ok := known.(*lua.FunctionProto); ok {
@@ -74,7 +74,7 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 		in.store, in.keys = nil, nil
 		select {
 		case interpreters <- in:
-		default: // there are enough
+		default: // the free list is full
 		}
 	}()
 	in.store = s
@@ -89,7 +89,7 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 	return toReply(in.state.Get(-1)), nil
 }
 
-// call is redis.call.
+// call implements redis.call.
 func (in *interpreter) call(state *lua.LState) int {
 	args := make([]string, state.GetTop()-1)
 	for i := range args {
@@ -120,7 +120,7 @@ func keysOf(command string, args []string) []string {
 	}
 }
 
-// stringTable returns a table of arguments. A script gets all of them as stringTable.
+// stringTable converts args to a table of strings, as Redis does for KEYS and ARGV.
 func stringTable(args []any) *lua.LTable {
 	table := &lua.LTable{Metatable: lua.LNil}
 	for _, arg := range args {
@@ -136,7 +136,7 @@ func stringTable(args []any) *lua.LTable {
 	return table
 }
 
-// toArgument turns an argument of a command into text, like Redis.
+// toArgument formats an argument of redis.call as Redis does.
 func toArgument(v lua.LValue) string {
 	if n, ok := v.(lua.LNumber); ok {
 		return strconv.FormatFloat(float64(n), 'f', -1, 64)
@@ -144,7 +144,7 @@ func toArgument(v lua.LValue) string {
 	return v.String()
 }
 
-// toLua turns a command's answer into what a script gets.
+// toLua converts a command's reply to a Lua value.
 func toLua(reply any) lua.LValue {
 	switch v := reply.(type) {
 	case int:
@@ -162,7 +162,7 @@ func toLua(reply any) lua.LValue {
 	}
 }
 
-// toReply turns what a script returns into what a client gets.
+// toReply converts a script's result to the reply that a client reads.
 func toReply(v lua.LValue) any {
 	switch v := v.(type) {
 	case lua.LNumber:

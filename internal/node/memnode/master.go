@@ -13,19 +13,18 @@ import (
 	"github.com/redquorum/locks/internal/node/script"
 )
 
-// Master is a master in memory, and what can go wrong with it. Each client reaches it through its own Node.
-//
-// Its methods are safe for concurrent use. Every Node that is connected to it has them too.
+// Master is an in-memory Redis master with fault injection. Each client connects through its own [Node], which embeds
+// the Master. Its methods are safe for concurrent use.
 type Master struct {
 	name string
 
-	mu            sync.Mutex // guards the connections too
+	mu            sync.Mutex // also guards the master's nodes and subscriptions
 	store         *store
 	clock         clock
 	delay         time.Duration // of a round trip
 	frozen        bool
-	down          error  // why nothing can be sent; nil while the master runs
-	checkedKey    string // the key of the record with which a client last asked the process who it is
+	down          error  // the error for every call while stopped; otherwise nil
+	checkedKey    string // the record key of the last Check on this process
 	nodes         map[*Node]bool
 	subscriptions map[*subscription]bool
 }
@@ -41,8 +40,8 @@ func NewMaster(name string) *Master {
 // String returns the master's name.
 func (m *Master) String() string { return m.name }
 
-// Stop ends the master like kill -9: everything under way is lost, and nothing can be sent. It keeps its keys, as with
-// an append-only file that is always synced.
+// Stop kills the master, like SIGKILL: calls in flight are lost and new calls fail. The keys survive, as with
+// appendfsync always.
 func (m *Master) Stop() {
 	m.mu.Lock()
 	m.down = errStopped
@@ -55,7 +54,7 @@ func (m *Master) Stop() {
 	answerLost(lost)
 }
 
-// Start starts a stopped master again. It is another process, so it does not match its record.
+// Start restarts a stopped master. It gets a new run_id, which no longer matches its restart record.
 func (m *Master) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,17 +65,17 @@ func (m *Master) Start() {
 	m.setSubscriptionState(nil)
 }
 
-// startProcess gives the master another process. The caller holds mu.
+// startProcess resets the per-process state. The caller holds mu.
 func (m *Master) startProcess() {
 	m.checkedKey = ""
 	m.store.runID, m.store.started, m.store.dirty = fmt.Sprintf("%040x", processes.Add(1)), m.clock.now(), false
 }
 
-// processes counts the processes of all masters.
+// processes makes run_ids unique across masters.
 var processes atomic.Int64
 
-// Disconnect breaks the connections of all clients, and everything under way is lost. The clients are connected again
-// at once. The master does not notice it.
+// Disconnect resets all client connections, losing the calls and messages in flight. Clients reconnect immediately, and
+// the master's state is unaffected.
 func (m *Master) Disconnect() {
 	m.mu.Lock()
 	var lost []*inflightCall
@@ -92,14 +91,14 @@ func (m *Master) Disconnect() {
 	answerLost(lost)
 }
 
-// Freeze makes the master answer nothing, like SIGSTOP. What is sent to it runs after Thaw.
+// Freeze suspends the master, like SIGSTOP. Calls sent meanwhile run after [Master.Thaw].
 func (m *Master) Freeze() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.frozen = true
 }
 
-// Thaw lets a frozen master go on.
+// Thaw resumes a frozen master.
 func (m *Master) Thaw() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +108,7 @@ func (m *Master) Thaw() {
 	}
 }
 
-// Delay sets how long a round trip to the master takes from now on. Half of that is the way there.
+// Delay sets the round-trip time, which is split evenly between the two directions.
 func (m *Master) Delay(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,7 +122,7 @@ func (m *Master) Wipe() {
 	m.store.keys, m.store.dirty = map[string]entry{}, true
 }
 
-// Run executes an operation at once, as if somebody else had sent it. Delays and faults do not matter.
+// Run executes op immediately on behalf of another client, bypassing delays and faults.
 func (m *Master) Run(op *node.Op) node.Vote {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -138,7 +137,7 @@ func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 	switch op := ops[0]; {
 	case op.Kind == node.Check:
 		m.checkedKey = op.Guard.Record
-	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // a real client asks when it connects
+	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // redisnode does this check at login
 		v := m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
 		op.Guard.Connected(v.Restart)
 	}
@@ -151,21 +150,21 @@ func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 	return script.DecodeBatch(nil, ops, reply, failed)
 }
 
-// Evict removes one key, like a master that is short of memory.
+// Evict removes key, as Redis may under memory pressure.
 func (m *Master) Evict(key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.store.keys, key)
 }
 
-// Set writes a key, as if somebody had done so without this library.
+// Set writes a string key directly, as an unrelated application would.
 func (m *Master) Set(key, value string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.store.put(key, entry{text: value})
 }
 
-// ClockRate sets how fast the master's clock runs from now on. At 1.01, it is one per cent too fast.
+// ClockRate sets the speed of the master's clock. At 1.01 it runs one percent fast; at 0 it stops.
 func (m *Master) ClockRate(rate float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -186,7 +185,7 @@ func (m *Master) Now() time.Time {
 	return m.clock.now()
 }
 
-// Keys returns the keys that have not expired, in no order.
+// Keys returns the unexpired keys in unspecified order.
 func (m *Master) Keys() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

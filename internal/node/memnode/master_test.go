@@ -103,7 +103,7 @@ func TestMaster_StopLeavesCallsInDoubt(t *testing.T) {
 	})
 }
 
-// What is sent over the new connections does not wait for what was lost with the old ones.
+// Calls on the new connection do not wait for those lost with the old one.
 func TestMaster_DisconnectDropsInflight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnode.New("m", 2*time.Hour)
@@ -125,12 +125,11 @@ func TestMaster_DisconnectDropsInflight(t *testing.T) {
 		time.Sleep(time.Hour)
 		stop()
 		if len(states) != 3 || states[0] != nil || states[1] == nil || states[2] != nil {
-			t.Errorf("the listener was told %v, want that messages come, do not, and come again", states)
+			t.Errorf("the subscription reported %v, want that messages come, do not, and come again", states)
 		}
 	})
 }
 
-// Faults between this client and the master do not affect what others do.
 func TestMaster_RunIgnoresFaults(t *testing.T) {
 	n := memnode.New("m", timeout)
 	n.Delay(time.Hour)

@@ -1,8 +1,8 @@
-// Package memnode is a node.Node in memory, which runs the same scripts as a Redis master. It is for unit tests without
-// Redis, for the demo, and for the simulation of faults.
+// Package memnode implements [node.Node] in memory, running the same Lua scripts as Redis. It backs unit tests, the
+// demo and the fault simulation.
 //
-// It behaves like a Redis master at the other end of a connection. Operations arrive and are answered in order. Keys
-// expire in steps of a millisecond. A master that was frozen executes late what was sent to it.
+// It models both the master and the connection to it: calls run and are answered in FIFO order, keys expire with
+// millisecond resolution, and a frozen master runs its backlog when it resumes.
 package memnode
 
 import (
@@ -30,26 +30,26 @@ type Node struct {
 
 	// Guarded by the master's mu:
 	closed bool
-	inbox  []*inflightCall // on the way to the master, in order
-	outbox []*inflightCall // answers on the way back, in order
+	inbox  []*inflightCall // requests in transit, oldest first
+	outbox []*inflightCall // replies in transit, oldest first
 	timer  *time.Timer
 }
 
-// inflightCall is a call under way.
+// inflightCall is a call whose request or reply is in transit.
 type inflightCall struct {
 	call    *node.Call
-	op      *node.Op  // that of the call, which forgets its own when it is answered
+	op      *node.Op  // outlives call.Op, since a call that has timed out still runs
 	at      time.Time // when it arrives
-	vote    node.Vote // on the way back
+	vote    node.Vote // set once op has run
 	timeout *time.Timer
-	once    sync.Once // for the caller, who is told the answer or that the time is up
+	once    sync.Once // the reply and the timeout race to answer call
 }
 
-// New returns a connection to a new master: see NewMaster and Connect.
+// New returns a connection to a new master. See [NewMaster] and [Master.Connect].
 func New(name string, timeout time.Duration) *Node { return NewMaster(name).Connect(timeout) }
 
-// Connect returns a connection to the master. limit is how long a caller waits for its answer. After that, the call
-// counts as unanswered, whatever becomes of it.
+// Connect returns a new connection to the master. A call without a reply within timeout is answered as in doubt, and
+// may still run.
 func (m *Master) Connect(timeout time.Duration) *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,7 +58,7 @@ func (m *Master) Connect(timeout time.Duration) *Node {
 	return n
 }
 
-// Put sends the call. If there is no delay and nothing is under way, the call is answered before Put returns.
+// Put sends c. If the master is not delayed or frozen and nothing is in flight, c is answered before Put returns.
 func (n *Node) Put(c *node.Call) {
 	n.mu.Lock()
 	if err := n.unreachable(); err != nil {
@@ -86,7 +86,7 @@ func (n *Node) Put(c *node.Call) {
 }
 
 // RunBatch executes as many of ops as fit into one script call, at least one, and returns their votes. It ignores
-// Delay and Freeze.
+// [Master.Delay] and [Master.Freeze].
 func (n *Node) RunBatch(ops []*node.Op) []node.Vote {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,7 +96,7 @@ func (n *Node) RunBatch(ops []*node.Op) []node.Vote {
 	return n.runBatch(script.NextBatch(ops))
 }
 
-// appendInOrder adds m. It does not arrive before the messages ahead of it.
+// appendInOrder appends m to arrive at the given time, but not before its predecessor.
 func appendInOrder(box []*inflightCall, m *inflightCall, at time.Time) []*inflightCall {
 	if len(box) > 0 && at.Before(box[len(box)-1].at) {
 		at = box[len(box)-1].at
@@ -127,7 +127,7 @@ func (n *Node) scheduleDelivery() {
 	}
 }
 
-// deliver runs what has arrived at the master, and hands out the answers that have come back.
+// deliver runs the requests that have arrived, and answers the calls whose replies have arrived.
 func (n *Node) deliver() {
 	n.mu.Lock()
 	now := time.Now()
@@ -149,7 +149,7 @@ func (n *Node) deliver() {
 	}
 }
 
-// complete answers the call, unless it is too late.
+// complete answers the call unless it has timed out.
 func (m *inflightCall) complete(v node.Vote) {
 	m.timeout.Stop()
 	m.answer(v)
@@ -157,14 +157,14 @@ func (m *inflightCall) complete(v node.Vote) {
 
 func (m *inflightCall) answer(v node.Vote) { m.once.Do(func() { m.call.Answer(v) }) }
 
-// Serve returns at once, as Put does the work. So nothing goes on in a synctest bubble if a test forgets to end it.
-// When ctx ends, the connection ends.
+// Serve arranges for the connection to close when ctx is done. It returns immediately, so a test that never cancels ctx
+// leaves no goroutine in its synctest bubble.
 func (n *Node) Serve(ctx context.Context) error {
 	context.AfterFunc(ctx, n.close)
 	return nil
 }
 
-// close ends the connection. Everything under way is lost, and nobody listens over it any more. The master goes on.
+// close drops the connection's calls in flight and ends its subscriptions. The master keeps running.
 func (n *Node) close() {
 	n.mu.Lock()
 	n.closed = true
@@ -185,7 +185,7 @@ func (n *Node) close() {
 	}
 }
 
-// unreachable returns why nothing can be sent, or nil if it can. The caller holds mu.
+// unreachable returns the error that prevents sending, if any. The caller holds mu.
 func (n *Node) unreachable() error {
 	if n.closed {
 		return errClosed
@@ -193,14 +193,14 @@ func (n *Node) unreachable() error {
 	return n.down
 }
 
-// takeInflight takes back everything under way, for answerLost. The caller holds mu.
+// takeInflight removes and returns the calls in flight. The caller holds mu.
 func (n *Node) takeInflight() []*inflightCall {
 	lost := slices.Concat(n.inbox, n.outbox)
 	n.inbox, n.outbox = nil, nil
 	return lost
 }
 
-// answerLost answers the calls that were under way when their connection ended.
+// answerLost answers the calls of a lost connection as in doubt. The caller must not hold mu.
 func answerLost(lost []*inflightCall) {
 	for _, m := range lost {
 		m.complete(node.Unanswered(errConnLost))

@@ -25,12 +25,13 @@ func TestConformance_RestartRecord(t *testing.T) {
 	nodetest.Memory(t, n, n.Evict)
 }
 
-// Two equal masters must give equal answers. Otherwise the suite itself is wrong.
+// Identical masters must give identical replies, or the suite itself is wrong.
 func TestConformance_WithItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := memnode.New("a", timeout), memnode.New("b", timeout)
 		nodetest.Run(t, nodetest.Pair{
-			A: a, B: b, Now: a.Now, Pass: time.Sleep, Forget: func() { a.Wipe(); b.Wipe() }, Evict: func(key string) { a.Evict(key); b.Evict(key) },
+			A: a, B: b, Now: a.Now, Pass: time.Sleep, Forget: func() { a.Wipe(); b.Wipe() },
+			Evict: func(key string) { a.Evict(key); b.Evict(key) },
 		}, 1, 20_000)
 	})
 }
@@ -41,7 +42,10 @@ func acquire(t *testing.T, holder string, ttl time.Duration) *node.Op {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: ttl, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
+	return &node.Op{
+		Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: ttl,
+		Floor: time.Now().UnixMicro(), CounterTTL: time.Hour,
+	}
 }
 
 func TestBatch_MatchesGeneralScripts(t *testing.T) {

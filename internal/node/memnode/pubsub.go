@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// subscription is a subscription to a channel, over its own connection.
+// subscription models a pub/sub connection that is subscribed to one channel.
 type subscription struct {
 	node      *Node
 	channel   string
 	onMessage func(message string)
 	onState   func(err error)
-	quit      func() // ends run, once
+	quit      func() // stops the delivery goroutine; idempotent
 	done      chan struct{}
 	wake      chan struct{}
 
-	// Guarded by the node's mu:
-	active bool       // the master knows about it
-	queue  []delivery // on the way to it, in order
+	// Guarded by the master's mu:
+	active bool       // the master publishes to it
+	queue  []delivery // in transit, oldest first
 }
 
 // delivery is a message, or a change of state.
@@ -28,7 +28,7 @@ type delivery struct {
 	err     error
 }
 
-// Listen subscribes to a channel. One goroutine hands over messages and changes of state, after half a round trip.
+// Listen subscribes to channel. One goroutine delivers messages and state changes, each after half a round trip.
 func (n *Node) Listen(channel string, onMessage func(message string), onState func(err error)) (stop func()) {
 	quit := make(chan struct{})
 	s := &subscription{
@@ -57,7 +57,7 @@ func (n *Node) Listen(channel string, onMessage func(message string), onState fu
 	}
 }
 
-// enqueue sends d to l. The caller holds mu.
+// enqueue schedules d for delivery. The caller holds mu.
 func (s *subscription) enqueue(d delivery) {
 	d.at = time.Now().Add(s.node.delay / 2)
 	if last := len(s.queue) - 1; last >= 0 && d.at.Before(s.queue[last].at) {
@@ -66,15 +66,16 @@ func (s *subscription) enqueue(d delivery) {
 	s.queue = append(s.queue, d)
 	select {
 	case s.wake <- struct{}{}:
-	default: // it looks there anyway
+	default: // a wake-up is already pending
 	}
 }
 
-// deliverNext waits for the next delivery to l, and hands it over. It returns false when quit is closed.
+// deliverNext runs the callback for the next delivery if it is due, and otherwise waits. It reports false once quit is
+// closed.
 func (n *Node) deliverNext(s *subscription, quit <-chan struct{}) bool {
 	n.mu.Lock()
 	var next delivery
-	var due <-chan time.Time // nil, and so never, while nothing is on the way
+	var due <-chan time.Time // nil blocks forever
 	now := time.Now()
 	if len(s.queue) > 0 {
 		next = s.queue[0]
@@ -106,7 +107,7 @@ func (n *Node) deliverNext(s *subscription, quit <-chan struct{}) bool {
 	}
 }
 
-// publish is the master's PUBLISH. The caller holds mu.
+// publish implements PUBLISH. The caller holds mu.
 func (m *Master) publish(channel, message string) (receivers int) {
 	for s := range m.subscriptions {
 		if s.active && s.channel == channel {
@@ -117,7 +118,8 @@ func (m *Master) publish(channel, message string) (receivers int) {
 	return receivers
 }
 
-// setSubscriptionState tells all listeners that messages come, or why they do not. The caller holds mu.
+// setSubscriptionState marks all subscriptions as active if err is nil and as inactive otherwise, and notifies those
+// that change. The caller holds mu.
 func (m *Master) setSubscriptionState(err error) {
 	for s := range m.subscriptions {
 		if active := err == nil; active != s.active {

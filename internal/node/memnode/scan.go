@@ -9,7 +9,7 @@ import (
 
 var errFrozen = errors.New("no answer")
 
-// Scan implements node.Scanner. It takes no time: it ignores [Master.Delay], and fails at once on a frozen master.
+// Scan implements [node.Scanner]. It never blocks: it ignores [Master.Delay], and fails immediately on a frozen master.
 func (n *Node) Scan(_ context.Context, substring string, keep func(key string) bool) ([]string, error) {
 	n.mu.Lock()
 	frozen, err := n.frozen, n.unreachable()
@@ -20,5 +20,7 @@ func (n *Node) Scan(_ context.Context, substring string, keep func(key string) b
 	if frozen {
 		return nil, errFrozen
 	}
-	return slices.DeleteFunc(n.Keys(), func(key string) bool { return !strings.Contains(key, substring) || !keep(key) }), nil
+	return slices.DeleteFunc(n.Keys(), func(key string) bool {
+		return !strings.Contains(key, substring) || !keep(key)
+	}), nil
 }

@@ -31,17 +31,17 @@ func TestQueue_NumbersExceedRemovedTickets(t *testing.T) {
 	})
 }
 
-// Nothing makes the life of a counter shorter. If it once had no end, it never gets one.
+// A counter's TTL never shrinks, and a persistent counter stays persistent.
 func TestFenceCounter_KeepsLongestTTL(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		retain []time.Duration // of several acquires in a row
-		lives  time.Duration   // 0: for ever
+		lives  time.Duration   // 0: forever
 	}{
 		{"shorter after longer", []time.Duration{time.Hour, time.Minute}, time.Hour},
 		{"longer after shorter", []time.Duration{time.Minute, time.Hour}, time.Hour},
-		{"for ever, then an hour", []time.Duration{0, time.Hour}, 0},
-		{"an hour, then for ever", []time.Duration{time.Hour, 0}, 0},
+		{"forever, then an hour", []time.Duration{0, time.Hour}, 0},
+		{"an hour, then forever", []time.Duration{time.Hour, 0}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := memnode.New("m", timeout)

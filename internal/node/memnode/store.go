@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// store has the keys of one master, which expire as in Redis.
+// store is the keyspace of one master.
 type store struct {
-	now     time.Time // by the master's clock, which stands still while a script runs
+	now     time.Time // the master's clock, fixed while a script runs
 	keys    map[string]entry
-	purgeAt int // with this many keys, expired ones are removed
+	purgeAt int // the key count that triggers the next purge
 
-	runID   string    // id of the master's process: 40 hex digits, as in Redis
+	runID   string    // identifies the master's process: 40 hex digits, as in Redis
 	started time.Time // when that process started
 	dirty   bool      // whether that process has changed any key
 
 	publish func(channel, message string) (receivers int)
 }
 
-// entry is the value of one key: a string, a sorted set or a hash. None of our keys changes its type.
+// entry is the value of one key: a string, a sorted set or a hash. The scripts never change the type of a key.
 type entry struct {
 	text    string
-	set     []member // in order
+	set     []member // sorted by score, then name
 	fields  map[string]string
 	expires int64 // ms since the epoch; 0: never
 }
@@ -54,12 +54,12 @@ func (s *store) put(key string, e entry) {
 	s.dirty = true
 	if len(s.keys) >= s.purgeAt {
 		s.purge()
-		s.purgeAt = max(minPurgeSize, 2*len(s.keys)) // so the cost of a put does not depend on how many keys are alive
+		s.purgeAt = max(minPurgeSize, 2*len(s.keys)) // amortizes the purge to constant time per put
 	}
 	s.keys[key] = e
 }
 
-// remove reports whether the key was there.
+// remove deletes key and reports whether it existed.
 func (s *store) remove(key string) bool {
 	ok := s.has(key)
 	delete(s.keys, key)
@@ -71,7 +71,7 @@ func (s *store) purge() {
 	maps.DeleteFunc(s.keys, func(_ string, e entry) bool { return e.expired(s.now) })
 }
 
-// expired works as in Redis: a key lives until its millisecond is over.
+// expired reports whether e has expired. As in Redis, a key lives through its last millisecond.
 func (e entry) expired(now time.Time) bool { return e.expires != 0 && now.UnixMilli() > e.expires }
 
 // member is a member of a sorted set.
@@ -80,7 +80,7 @@ type member struct {
 	score int64
 }
 
-// rank returns the place of a member, or -1 if it is not there.
+// rank returns the index of the named member, or -1 if it is absent.
 func (e entry) rank(name string) int {
 	return slices.IndexFunc(e.set, func(m member) bool { return m.name == name })
 }
@@ -90,6 +90,8 @@ func (e *entry) insert(m member) {
 	if i := e.rank(m.name); i >= 0 {
 		e.set = slices.Delete(e.set, i, i+1)
 	}
-	i, _ := slices.BinarySearchFunc(e.set, m, func(a, b member) int { return cmp.Or(cmp.Compare(a.score, b.score), cmp.Compare(a.name, b.name)) })
+	i, _ := slices.BinarySearchFunc(e.set, m, func(a, b member) int {
+		return cmp.Or(cmp.Compare(a.score, b.score), cmp.Compare(a.name, b.name))
+	})
 	e.set = slices.Insert(e.set, i, m)
 }

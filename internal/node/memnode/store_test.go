@@ -25,7 +25,7 @@ func TestStore_KeyOutlivesLastMillisecond(t *testing.T) {
 	})
 }
 
-// Nobody may ever ask for a name again. Its lock must not stay in memory.
+// An expired key must be freed even if it is never accessed again.
 func TestStore_PurgesExpiredKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnode.New("m", timeout)

@@ -9,7 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// clientConn is the conn of a user's client. It sends all calls at once, and then has all replies.
+// clientConn adapts a wrapped client to conn. Flush runs the buffered commands as one go-redis pipeline and blocks
+// until all replies have arrived.
 type clientConn struct {
 	redis.Pipeliner
 	ctx     context.Context
@@ -19,17 +20,19 @@ type clientConn struct {
 }
 
 func (n *Node) newClientConn(ctx context.Context) (conn, error) {
-	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: ctx, node: n, replies: make(chan noRetryCmd, maxInflight)}, nil
+	replies := make(chan noRetryCmd, maxInflight)
+	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: ctx, node: n, replies: replies}, nil
 }
 
-// Send copies the arguments, as a user's hook may keep the command.
+// Send buffers a command. It copies args, because a user's hook may retain the command.
 func (c *clientConn) Send(name string, args ...any) error {
 	cmd := noRetryCmd{redis.NewCmd(c.ctx, append([]any{name}, args...)...)}
 	c.sent = append(c.sent, cmd)
 	return c.Process(c.ctx, cmd) // only queues the command
 }
 
-// Flush runs the commands. The client's own limits and retries may take very long.
+// Flush runs the buffered commands under the node timeout, since the client's own timeouts and retries may take far
+// longer.
 func (c *clientConn) Flush() error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.node.queue.timeout)
 	defer cancel()
@@ -57,18 +60,17 @@ func (c *clientConn) Receive() (any, error) {
 	return reply, c.node.addRemedy(err)
 }
 
-// SetReadDeadline does nothing, as Flush has a limit.
+// SetReadDeadline is a no-op: Flush enforces the timeout.
 func (c *clientConn) SetReadDeadline(time.Time) error { return nil }
 
-// Close ends Receive. The client belongs to the user, and stays open.
+// Close unblocks Receive. It leaves the wrapped client open.
 func (c *clientConn) Close() error {
 	close(c.replies)
 	return nil
 }
 
-// noRetryCmd is a Redis noRetryCmd that go-redis does not repeat by itself. If the answer is lost, the noRetryCmd may still have
-// run.
+// noRetryCmd is a command that go-redis must not retry, because it may have run even though its reply was lost.
 type noRetryCmd struct{ *redis.Cmd }
 
-// NoRetry returns true.
+// NoRetry opts out of go-redis's retries.
 func (noRetryCmd) NoRetry() bool { return true }

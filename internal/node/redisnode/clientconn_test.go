@@ -36,7 +36,7 @@ func (c *lossyConn) Read(p []byte) (int, error) {
 
 func TestClientConn_TimesOut(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // it would wait for ever
+	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // no read timeout
 	t.Cleanup(func() { _ = user.Close() })
 	n := serve(t, Wrap("user", user, shortTimeout))
 	s.Freeze()
@@ -69,8 +69,8 @@ func TestClientConn_DisablesClusterRetries(t *testing.T) {
 	}
 }
 
-// go-redis repeats a command whose answer was lost, unless it is told not to. A repeated script would draw two
-// numbers, and count twice.
+// By default go-redis retries a command whose reply was lost. A retried acquire would increment the fence counter
+// twice.
 func TestClientConn_DisablesRetries(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: shortTimeout}) // three retries by default
@@ -88,7 +88,7 @@ func TestClientConn_DisablesRetries(t *testing.T) {
 		t.Fatalf("%+v", v)
 	}
 	redistest.Eventually(t, "the late command ran", func() bool { return s.Calls("evalsha") > before })
-	time.Sleep(shortTimeout) // a repeated command would come now
+	time.Sleep(shortTimeout) // leave time for a retry
 	if ran := s.Calls("evalsha") - before; ran != 1 {
 		t.Errorf("the command ran %d times", ran)
 	}

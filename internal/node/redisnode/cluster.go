@@ -9,14 +9,14 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// shardLocator is a client that knows which master has a key: a *redis.ClusterClient, or a type that embeds one.
+// shardLocator is a *redis.ClusterClient, or a type that embeds one.
 type shardLocator interface {
 	MasterForKey(ctx context.Context, key string) (*redis.Client, error)
 }
 
-// routeByShard moves the queue of a user's client to the parts of the lane, until its context ends. There is one part for each
-// master of a cluster, or just one. So a master that does not answer holds up only the calls for its own keys. Calls for
-// one name stay in order, as long as its keys stay on one master.
+// routeByShard distributes the calls of a wrapped client over one sendQueue per shard until the node is closed, so that
+// an unresponsive shard delays only its own keys. Calls for one name stay in order unless its slot migrates. A client
+// that is not a cluster client has a single shard.
 func (n *Node) routeByShard() {
 	q := n.queue
 	shards := map[string]*sendQueue{}
@@ -24,11 +24,11 @@ func (n *Node) routeByShard() {
 	defer workers.Wait()
 	defer q.failAll(unsentVote(errClosed))
 	for q.awaitWork() {
-		ctx, finish := n.withLoginTimeout(q.ctx) // the client logs in to load the map of slots
+		ctx, finish := n.withLoginTimeout(q.ctx) // loading the slot map requires a login
 		var addr string
 		var err error
 		for _, c := range q.dequeue(maxQueued) {
-			if err == nil { // otherwise the cluster cannot be reached, so do not ask again for each call
+			if err == nil { // one failed lookup fails the remaining calls too
 				addr, err = n.shardAddr(ctx, c)
 			}
 			if err != nil {
@@ -47,7 +47,7 @@ func (n *Node) routeByShard() {
 	}
 }
 
-// shardAddr returns the address of the master for this call, or "" if the client is no cluster client.
+// shardAddr returns the address of the shard that serves c, or "" if the client is not a cluster client.
 func (n *Node) shardAddr(ctx context.Context, c *node.Call) (string, error) {
 	locator, ok := n.client.(shardLocator)
 	if !ok {
@@ -56,7 +56,7 @@ func (n *Node) shardAddr(ctx context.Context, c *node.Call) (string, error) {
 	var key string
 	if len(c.Op.Keys) > 0 {
 		key = c.Op.Keys[0].Lock
-	} else { // the call is not about one lock
+	} else { // a node-level operation
 		key = c.Op.Guard.Record
 	}
 	master, err := locator.MasterForKey(ctx, key)

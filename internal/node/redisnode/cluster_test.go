@@ -10,7 +10,7 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// nameOn returns a name whose lock is on this master of the cluster.
+// nameOn returns a lock name that hashes to shard s.
 func nameOn(t *testing.T, cluster *redis.ClusterClient, s *redistest.Server) string {
 	t.Helper()
 	for i := 0; ; i++ {
@@ -43,7 +43,7 @@ func TestCluster_IsolatesFrozenShard(t *testing.T) {
 		}
 	}
 	if len(late.each) > 0 {
-		t.Error("the frozen master has answered, or nobody waited for it")
+		t.Error("the frozen master has answered, or its calls failed early")
 	}
 	servers[1].Thaw()
 	late.next(t)
@@ -53,7 +53,7 @@ func TestCluster_IsolatesFrozenShard(t *testing.T) {
 	})
 }
 
-// In a cluster, PUBLISH counts only the listeners at this master. So 0 does not mean that nobody has heard the message.
+// In a cluster, PUBLISH counts only local subscribers, so a result of 0 does not mean that the message was lost.
 func TestCluster_WakesOneWaiter(t *testing.T) {
 	clustered, _ := redistest.StartCluster(t, 1)
 	for s, want := range map[*redistest.Server]int{clustered[0]: 1, redistest.Start(t, 1)[0]: 3} {
@@ -72,7 +72,7 @@ func TestCluster_WakesOneWaiter(t *testing.T) {
 			t.Errorf("%+v", v)
 		}
 		if called := s.Calls("publish"); called != want {
-			t.Errorf("%d waiters were called, want %d", called, want)
+			t.Errorf("%d waiters were woken, want %d", called, want)
 		}
 	}
 }

@@ -9,12 +9,11 @@ import (
 )
 
 const (
-	// reconnectDelay is the time between two attempts to reach a node that is down.
+	// reconnectDelay is the pause between attempts to reach a node that is down.
 	reconnectDelay = 100 * time.Millisecond
-	// reconnectWindow is how long the lane tries to reach such a node after the last call for it.
+	// reconnectWindow is how long those attempts continue after the last call.
 	reconnectWindow = 10 * time.Second
-	// maxIdle is how long after the last call a connection is still used. After that, a firewall may have dropped it
-	// silently.
+	// maxIdle is the idle time after which a connection is replaced, since a firewall may have dropped it silently.
 	maxIdle = 30 * time.Second
 )
 
@@ -85,7 +84,7 @@ func (q *sendQueue) finishLogin() error {
 	return nil
 }
 
-// discardLogin closes the connection of a login in flight. The lane's context must have ended.
+// discardLogin waits for a login in flight and closes its connection. q.ctx must be done.
 func (q *sendQueue) discardLogin() {
 	if p := q.pendingLogin; p != nil {
 		<-p.done
@@ -95,7 +94,7 @@ func (q *sendQueue) discardLogin() {
 	}
 }
 
-// connect waits for a new connection. If there is none in time, the queued calls fail, but a slow login goes on.
+// connect waits for a new connection. On timeout the queued calls fail, but the login continues in the background.
 func (q *sendQueue) connect() {
 	waiting, _ := q.takeRecheck()
 	q.startLogin()
@@ -110,8 +109,8 @@ func (q *sendQueue) connect() {
 	}
 }
 
-// failWaiting marks the node as down after a failed connection attempt. If reconnect was called during the attempt, only
-// the n calls that were queued at its start fail.
+// failWaiting marks the node as down after a failed connection attempt. If reconnect was called during the attempt,
+// only the n calls that were queued at its start fail.
 func (q *sendQueue) failWaiting(n int, err error) {
 	v := q.unreachableVote(err)
 	var failed []*node.Call
@@ -155,9 +154,9 @@ func (q *sendQueue) replaceBroken() {
 	}
 }
 
-// followMaster keeps the lane on the master that the Sentinels name, which only a new connection reveals. It starts a
-// replacement after half of FailoverLag, and after all of it holds calls back until the replacement is up. Only if the
-// Sentinel does not answer within the node timeout does the old connection stay in use.
+// followMaster keeps the queue on the master that the Sentinels name, which only a new connection reveals. It starts a
+// replacement when the connection is FailoverLag/2 old, and from FailoverLag on holds calls back until the replacement
+// is up. The old connection stays in use only if the Sentinel does not reply within the node timeout.
 //
 // It reports whether calls must wait for the new connection.
 func (q *sendQueue) followMaster() bool {

@@ -21,7 +21,8 @@ type credentialStream struct {
 	closed  bool
 }
 
-// latest returns the latest credentials. It subscribes on first use, and again after the provider has reported an error.
+// latest returns the latest credentials. It subscribes on first use, and again after the provider has reported an
+// error.
 func (s *credentialStream) latest(context.Context) (user, password string, err error) {
 	s.mu.Lock()
 	l := s.current

@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// tokenProvider provides passwords that are renewed.
+// tokenProvider is a streaming credentials provider with renewable passwords.
 type tokenProvider struct {
 	mu        sync.Mutex
 	password  string
@@ -53,7 +53,7 @@ func (p *tokenProvider) wantListeners(t *testing.T, want int) {
 	}
 }
 
-// Azure and AWS give out tokens that last for an hour or less. They close a connection when its token ends.
+// Azure and AWS issue tokens that last an hour or less, and close a connection when its token expires.
 func TestCredentials_ApplyToNewConnections(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >one ~* &* +@all")

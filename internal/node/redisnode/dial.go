@@ -16,11 +16,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// redialDelay is how long an attempt to connect may hang before another one starts beside it. The system repeats a lost SYN
-// only after a second, when the network may have been back for long.
+// redialDelay is how long a dial may hang before another starts in parallel. The kernel retransmits a lost SYN only
+// after a second, by which time the network may long have recovered.
 const redialDelay = 100 * time.Millisecond
 
-// maxDials is how many maxDials to connect to one node may be under way.
+// maxDials bounds the concurrent dials of one dialer.
 const maxDials = 4
 
 // discoveryTimeout limits the search for a master's address, by DNS or through Sentinels. With its default options,
@@ -29,19 +29,18 @@ const discoveryTimeout = 2 * time.Minute
 
 var errSentinel = errors.New("no answer from the Sentinel, or from the address that it names: check the Sentinels")
 
-// dialer makes connections, one at a time.
+// dialer opens connections to one node, one at a time.
 type dialer struct {
 	dial          func(ctx context.Context, network, addr string) (net.Conn, error)
-	tlsConfig     *tls.Config // nil: no TLS, or the user's dialer does it
+	tlsConfig     *tls.Config // nil without TLS, or if the user's dialer handles it
 	network, addr string
 	timeout       time.Duration
-	dialTimeout   time.Duration // the limit of dial, without discovery
+	dialTimeout   time.Duration // for one call of dial, excluding discovery
 
-	inflight             atomic.Int32 // attempts, including abandoned ones whose dial ignores its context
-	resolving, connected atomic.Bool  // progress of the last race
+	inflight             atomic.Int32 // dials, including abandoned ones that ignore their context
+	resolving, connected atomic.Bool  // progress of the last dialHedged
 }
 
-// newDialer returns the dialer for a client with these options.
 func newDialer(opt *redis.Options, timeout time.Duration) *dialer {
 	d := &dialer{
 		network: cmp.Or(opt.Network, "tcp"), addr: opt.Addr, // go-redis has the same default
@@ -60,7 +59,7 @@ func newDialer(opt *redis.Options, timeout time.Duration) *dialer {
 	return d
 }
 
-// stallError returns the error for a connection that takes too long, by the step that it is in.
+// stallError returns a timeout error that names the step in progress.
 func (d *dialer) stallError() error {
 	switch {
 	case d.connected.Load():
@@ -74,7 +73,7 @@ func (d *dialer) stallError() error {
 	}
 }
 
-// open makes a connection. Each step may take the full limit.
+// open dials and performs the TLS handshake. The timeout applies to each step separately.
 func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 	conn, err := d.dialHedged(ctx)
 	if err != nil {
@@ -84,14 +83,14 @@ func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	// Linger 0: when the connection is closed, the system drops what it has not sent yet. Otherwise it could deliver an
-	// abandoned operation minutes later.
+	// With linger 0, closing the connection discards unsent data. The kernel could otherwise deliver an abandoned
+	// operation minutes later.
 	plain := conn
 	if t, ok := plain.(interface{ NetConn() net.Conn }); ok { // TLS by the user's dialer
 		plain = t.NetConn()
 	}
 	if t, ok := plain.(*net.TCPConn); ok {
-		_ = t.SetLinger(0) // if the system refuses, the mark of the withdrawal still protects us
+		_ = t.SetLinger(0) // best effort: the rollback's tombstone also rejects a late operation
 	}
 	if d.tlsConfig == nil {
 		return conn, nil
@@ -125,12 +124,12 @@ type dialResult struct {
 	err  error
 }
 
-// dialHedged connects. While no attempt has succeeded or failed, it starts more of them. It returns the first result. Only the
-// first attempt is given time for discovery.
+// dialHedged starts a dial every redialDelay and returns the first result, successful or not. Only the first dial is
+// given time for discovery.
 func (d *dialer) dialHedged(ctx context.Context) (net.Conn, error) {
 	d.resolving.Store(false)
 	d.connected.Store(false)
-	ctx, cancel := context.WithCancel(ctx) // ends the other attempts too
+	ctx, cancel := context.WithCancel(ctx) // cancels the remaining dials
 	defer cancel()
 	deadline := time.NewTimer(d.dialTimeout)
 	defer deadline.Stop()
@@ -161,9 +160,10 @@ func (d *dialer) dialHedged(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// markSentinelError marks the error of a dial that failed at the Sentinels. go-redis wraps their errors, but not the master's.
+// markSentinelError adds errSentinel to the error of a dial that failed at the Sentinels.
 func (d *dialer) markSentinelError(err error) error {
-	if _, ofMaster := err.(*net.OpError); err == nil || ofMaster || d.addr != FailoverAddr { //nolint:errorlint // see above
+	_, fromMaster := err.(*net.OpError) //nolint:errorlint // go-redis wraps a Sentinel's errors, but not the master's
+	if err == nil || fromMaster || d.addr != FailoverAddr {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errSentinel, err)
@@ -187,7 +187,7 @@ func (d *dialer) allowDiscovery(ctx context.Context, deadline *time.Timer) conte
 	})
 }
 
-// dialOnce dials once. It reports no result if it times out, as an earlier dialOnce may still succeed.
+// dialOnce sends the result of one dial to results. It omits a timeout, since an earlier dial may still succeed.
 func (d *dialer) dialOnce(ctx context.Context, timeout time.Duration, results chan<- dialResult) {
 	defer d.inflight.Add(-1)
 	began := time.Now()
@@ -199,7 +199,7 @@ func (d *dialer) dialOnce(ctx context.Context, timeout time.Duration, results ch
 	}
 	select {
 	case results <- dialResult{conn, err}:
-	case <-ctx.Done(): // another attempt was first, or it is too late
+	case <-ctx.Done(): // another dial won, or the caller gave up
 		if err == nil {
 			_ = conn.Close()
 		}

@@ -28,7 +28,7 @@ var permanentReplies = []string{
 	"WRONGTYPE", "CROSSSLOT", "MOVED ", "DB index is out of range", "SELECT is not allowed",
 }
 
-// classifyError reports whether err is an error reply of the server, and whether it is permanent.
+// classifyError reports whether err is an error reply or a configError, and if so whether it is permanent.
 func classifyError(err error) (replied, permanent bool) {
 	if _, ok := errors.AsType[configError](err); ok {
 		return true, true
@@ -71,20 +71,20 @@ func (n *Node) addRemedy(err error) error {
 	return err
 }
 
-// serverError is an error of the server. For go-redis it is one too.
+// serverError is an error reply read by redigo.
 type serverError string
 
 func (r serverError) Error() string { return string(r) }
 
-// RedisError does nothing.
+// RedisError implements [redis.Error].
 func (serverError) RedisError() {}
 
-// configError says why a server cannot be used until somebody changes an address or a setting.
+// configError reports that a server is unusable until an address or a setting changes.
 type configError string
 
 func (e configError) Error() string { return string(e) }
 
-// isServerError reports whether the error shows that the server is there. It may refuse a PING, for example.
+// isServerError reports whether err came from the server, and thus proves that it is reachable.
 func isServerError(err error) bool {
 	replied, _ := classifyError(err)
 	return replied

@@ -12,22 +12,22 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// helloHook is a hook of private clients that checks the answer to HELLO, the first command on a connection. If the server
-// answers with an error, go-redis goes on, and then reports only that the connection was lost.
+// helloHook inspects the reply to HELLO, the first command of a session. On its own, go-redis ignores an error reply to
+// HELLO and then reports only a lost connection.
 type helloHook struct {
-	useTLS  bool        // the client uses TLS
-	replied atomic.Bool // the server has answered before, so it is right to use TLS or not
+	useTLS  bool
+	replied atomic.Bool // the server has replied before, which rules out a TLS mismatch
 }
 
-// DialHook changes nothing.
+// DialHook implements [redis.Hook].
 func (*helloHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-// ProcessPipelineHook changes nothing.
+// ProcessPipelineHook implements [redis.Hook].
 func (*helloHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
-// ProcessHook ends the handshake if the server cannot be used.
+// ProcessHook aborts the handshake if the server is unusable.
 func (h *helloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)
@@ -38,8 +38,8 @@ func (h *helloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// diagnose returns what is wrong and what to do. Each error wraps two errors or none: if it wrapped one, go-redis would
-// return only that one.
+// diagnose turns the outcome of HELLO into an error with a remedy, or nil. The errors it creates wrap two errors or
+// none, because go-redis strips a wrapper around a single error.
 func (h *helloHook) diagnose(server map[string]any, err error) error {
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
@@ -66,7 +66,7 @@ func (h *helloHook) diagnose(server map[string]any, err error) error {
 
 var (
 	errHungUp = errors.New("if the master wants a client certificate, set one; if its maxclients is reached, raise it")
-	errTLS    = errors.New("the peer closed the connection at HELLO: a proxy may have no backend, or not support the command; " +
-		"if the port wants TLS, use rediss://")
+	errTLS    = errors.New("the peer closed the connection at HELLO: a proxy may have no backend, " +
+		"or not support the command; if the port wants TLS, use rediss://")
 	errNoTLS = errors.New("if the port speaks no TLS, use redis://")
 )

@@ -22,21 +22,21 @@ import (
 )
 
 const (
-	timeout      = 10 * time.Second       // no machine is as slow as this
+	timeout      = 10 * time.Second       // never reached, even on a slow machine
 	shortTimeout = 200 * time.Millisecond // for tests that wait for it
 )
 
 const channel = "lock:wake"
 
-// event is one call of a listener: of heard, or of state if message is "".
+// event is a call of onMessage, or of onState if message is empty.
 type event struct {
 	message string
 	err     error
 }
 
-// eventRecorder collects these calls in order.
+// eventRecorder records the events of a subscription in order.
 type eventRecorder struct {
-	mu     sync.Mutex // held while Listen runs, like the mutex of a caller whose callbacks take it too
+	mu     sync.Mutex // held during Listen, so that a synchronous callback deadlocks
 	events chan event
 }
 
@@ -63,7 +63,7 @@ func (e *eventRecorder) next(t *testing.T) event {
 func (e *eventRecorder) wantUp(t *testing.T) {
 	t.Helper()
 	if ev := e.next(t); ev != (event{}) {
-		t.Fatalf("%+v, want state(nil)", ev)
+		t.Fatalf("%+v, want onState(nil)", ev)
 	}
 }
 
@@ -71,10 +71,10 @@ func (e *eventRecorder) wantDown(t *testing.T) error {
 	t.Helper()
 	ev := e.next(t)
 	if ev.err == nil {
-		t.Fatalf("%+v, want state(err)", ev)
+		t.Fatalf("%+v, want onState(err)", ev)
 	}
 	if errors.Is(ev.err, context.DeadlineExceeded) || errors.Is(ev.err, context.Canceled) {
-		t.Errorf("the listener's own limit looks like the caller's: %v", ev.err)
+		t.Errorf("the subscription's own timeout looks like the caller's: %v", ev.err)
 	}
 	return ev.err
 }
@@ -99,7 +99,7 @@ func (e *eventRecorder) wantMessage(t *testing.T, db *redis.Client, message stri
 	}
 }
 
-// listen starts a listener, after change has changed it.
+// listen starts a subscription, after applying change to it if change is not nil.
 func listen(t *testing.T, n servedNode, change func(l *subscription)) (e *eventRecorder, stop func()) {
 	t.Helper()
 	e = &eventRecorder{events: make(chan event, 100_000)}
@@ -141,7 +141,7 @@ func (toStderr) Printf(_ context.Context, format string, v ...any) {
 	fmt.Fprintf(os.Stderr, "redis: "+format+"\n", v...)
 }
 
-// startSubscribeServer starts a server that knows only SUBSCRIBE. It answers with these pieces, and pauses between them.
+// startSubscribeServer starts a server that implements only SUBSCRIBE. It replies with pieces, pausing after each.
 func startSubscribeServer(t *testing.T, pieces ...string) (addr string) {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -200,7 +200,7 @@ func openWithTimeout(t *testing.T, s *redistest.Server, timeout time.Duration) s
 	return serve(t, new(ServerRegistry).Open(s.Addr, &redis.Options{Addr: s.Addr}, timeout))
 }
 
-// voteRecorder collects votes in the order in which they come.
+// voteRecorder records answered calls in order.
 type voteRecorder struct {
 	mu    sync.Mutex
 	calls []*node.Call
@@ -233,7 +233,10 @@ func op(kind node.Kind, name, holder string) *node.Op {
 	if err != nil {
 		panic(err)
 	}
-	return &node.Op{Kind: kind, Keys: []node.Keys{keys}, Holder: holder, TTL: time.Minute, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
+	return &node.Op{
+		Kind: kind, Keys: []node.Keys{keys}, Holder: holder, TTL: time.Minute,
+		Floor: time.Now().UnixMicro(), CounterTTL: time.Hour,
+	}
 }
 
 func call(to node.Receiver, kind node.Kind, name, holder string) *node.Call {

@@ -8,18 +8,18 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxLoginTimeout is the most to which slow logins raise the login timeout.
+// maxLoginTimeout caps the growth of the login timeout after slow logins.
 const maxLoginTimeout = time.Minute
 
 var errSlowLogin = errors.New("the login timed out: check the credentials provider, OnConnect and the master")
 
-// login makes a connection, and makes sure that the server at its end may be used. go-redis does this, as it knows all
-// that a user can set. But it does not send anything while it waits for an answer, so redigo takes over.
+// login connects, authenticates and identifies the server. go-redis performs the handshake, since it understands all of
+// the user's options. It cannot write while awaiting replies, so redigo then takes over to pipeline the commands.
 func (n *Node) login(ctx context.Context) (conn, error) {
 	identified := false
 	opt := *n.opt
 	opt.OnConnect = func(ctx context.Context, conn *redis.Conn) error {
-		if n.opt.OnConnect != nil { // it may log in
+		if n.opt.OnConnect != nil { // first, since it may authenticate
 			if err := n.opt.OnConnect(ctx, conn); err != nil {
 				return err
 			}
@@ -41,11 +41,11 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = s.SetDeadline(time.Time{}) // go-redis has set one
+	_ = s.SetDeadline(time.Time{}) // clear the deadline left by go-redis
 	return &nodeConn{newRESPConn(s), n}, nil
 }
 
-// nodeConn is a node's own connection.
+// nodeConn is a node's dedicated connection.
 type nodeConn struct {
 	*respConn
 	node *Node
@@ -57,7 +57,7 @@ func (c *nodeConn) Receive() (any, error) {
 	return reply, c.node.addRemedy(err)
 }
 
-// handshake runs first, the first command on s, for which go-redis logs in. On failure it closes s.
+// handshake calls first, which must send the first command on s and so make go-redis log in. On failure it closes s.
 //
 // A user's credentials provider or OnConnect may hang and ignore its context, so first is abandoned when it times out.
 func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context.Context) error) error {
@@ -91,7 +91,8 @@ func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context
 func (n *Node) withLoginTimeout(ctx context.Context) (_ context.Context, finish func()) {
 	const steps = 8
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, max(steps*n.queue.timeout, min(2*time.Duration(n.lastLogin.Load()), maxLoginTimeout)))
+	adaptive := min(2*time.Duration(n.lastLogin.Load()), maxLoginTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(steps*n.queue.timeout, adaptive))
 	return ctx, func() {
 		cancel()
 		n.lastLogin.Store(int64(time.Since(began)))

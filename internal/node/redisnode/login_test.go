@@ -35,12 +35,12 @@ func TestLogin_RunsOnConnect(t *testing.T) {
 		}
 		e, _ := listen(t, n, nil)
 		if ev := e.next(t); !errors.Is(ev.err, want) {
-			t.Errorf("the listener: %v, want %v", ev.err, want)
+			t.Errorf("the subscription: %v, want %v", ev.err, want)
 		}
 	}
 }
 
-// Each step of a connection may take the full limit: TCP, TLS, and each round trip of the handshake.
+// TCP, TLS and every round trip of the handshake may each take the full timeout.
 func TestLogin_TimeoutIsPerStep(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // has a certificate
 	defer web.Close()
@@ -84,23 +84,23 @@ func TestLogin_TimeoutIsPerStep(t *testing.T) {
 				}
 				stop := n.startSubscription(l)
 				if ev := <-e.events; ev.err != nil {
-					t.Errorf("the listener: %v", ev.err)
+					t.Errorf("the subscription: %v", ev.err)
 				}
 				stop()
 				_ = c.Close()
-				time.Sleep(time.Minute) // for attempts to connect that nobody needed
+				time.Sleep(time.Minute) // let the redundant dials finish
 			})
 		})
 	}
 }
 
-// handshakeReplies has the least that a server must answer, by command.
+// handshakeReplies holds a minimal reply to each handshake command.
 var handshakeReplies = map[string]string{
 	"hello": "-ERR unknown command\r\n", "select": "+OK\r\n", "eval": "+\r\n", "ping": "+PONG\r\n",
 	"subscribe": "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n",
 }
 
-// serveWithLatency serves a connection over which each step takes this long.
+// serveWithLatency serves a handshake on conn, delaying each round trip by step.
 func serveWithLatency(conn net.Conn, step time.Duration) {
 	defer conn.Close()
 	time.Sleep(step)

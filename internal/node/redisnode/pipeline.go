@@ -11,26 +11,25 @@ import (
 	"github.com/redquorum/locks/internal/node/script"
 )
 
-// maxInflight limits how many calls wait for an answer over one connection. If the master is frozen, all of them are in
-// doubt.
+// maxInflight bounds the calls in flight on one connection, and thus the calls in doubt if the master hangs.
 const maxInflight = 256
 
-// batchPause is how long a connection sends no batches after one was rejected.
+// batchPause is how long a connection stops batching after the server has rejected a batch.
 const batchPause = time.Minute
 
-// conn is a connection. One goroutine may send while another one receives.
+// conn is the transport under a pipelinedConn. One goroutine may send while another receives.
 type conn interface {
-	Send(command string, args ...any) error // may only fill a buffer
+	Send(command string, args ...any) error // may buffer until Flush
 	Flush() error
-	Receive() (reply any, err error)   // the next reply; a redis.Error if the server has answered with one
+	Receive() (reply any, err error)   // an error reply is a redis.Error
 	SetReadDeadline(t time.Time) error // for Receive
 	Close() error
 }
 
-// pipelinedConn sends calls over a connection while earlier ones still wait for their answers. So a call takes one round trip,
-// however many others there are. A goroutine reads the replies, and answers the calls in order.
+// pipelinedConn sends calls without waiting for earlier replies, so that a call takes one round trip regardless of the
+// others in flight. A reader goroutine matches replies to calls in FIFO order.
 //
-// The lane's goroutine calls room, send, sendAgain and close.
+// Only the sendQueue's goroutine may call awaitCapacity, send, flushResends and close.
 type pipelinedConn struct {
 	queue  *sendQueue
 	conn   conn
@@ -38,18 +37,18 @@ type pipelinedConn struct {
 	reader sync.WaitGroup
 	ops    []*node.Op // scratch space of send
 
-	inflight   chan sentCall  // the calls that were sent, in order
-	pending    sync.WaitGroup // for their answers
-	deadlineMu sync.Mutex     // held while the deadline is set
+	inflight   chan sentCall  // oldest first
+	pending    sync.WaitGroup // counts the calls whose replies have not been handled
+	deadlineMu sync.Mutex     // serializes resetDeadline
 
 	broken      atomic.Bool // the connection must be replaced
-	needsResend atomic.Bool // there are calls in again
+	needsResend atomic.Bool // resends is not empty
 
 	rejectedAt atomic.Pointer[time.Time] // when the server last rejected a batch as a whole
 
-	// The reader owns these while calls are in flight:
+	// Owned by the reader while calls are in flight, and by the sender once pending.Wait returns.
 	resends  []*node.Call // to send again, because the server lacked a script or rejected a batch
-	noScript bool         // it lacked a script
+	noScript bool         // the resends must carry the script source
 }
 
 // sentCall is a call in flight.
@@ -64,7 +63,7 @@ func newPipelinedConn(q *sendQueue, c conn) *pipelinedConn {
 	return p
 }
 
-// awaitCapacity returns how many calls can be sent. If there is no awaitCapacity, it waits until there is.
+// awaitCapacity returns how many more calls may be sent. If the pipeline is full, it first waits for it to drain.
 func (p *pipelinedConn) awaitCapacity() int {
 	if len(p.inflight) == maxInflight {
 		p.pending.Wait()
@@ -72,7 +71,7 @@ func (p *pipelinedConn) awaitCapacity() int {
 	return maxInflight - len(p.inflight)
 }
 
-// send sends the calls, with the digests of their scripts or with the full text. There must be room for them. If the
+// send writes calls, which must fit within maxInflight, using EVAL if withSource is set and EVALSHA otherwise. If the
 // connection fails, the reader answers them.
 func (p *pipelinedConn) send(calls []*node.Call, withSource bool) {
 	p.pending.Add(len(calls))
@@ -97,14 +96,14 @@ func (p *pipelinedConn) writeCommand(command []any, calls []*node.Call) {
 	for i, c := range calls {
 		p.inflight <- sentCall{c, i == len(calls)-1}
 		if len(p.inflight) == 1 { // later calls must not postpone the timeout of this one
-			p.resetDeadline() // before anything is written, as this may hang
+			p.resetDeadline() // before the write, which may block
 		}
 	}
 	name, _ := command[0].(string)
 	_ = p.conn.Send(name, command[1:]...)
 }
 
-// close waits for all answers, and closes the connection.
+// close waits for all calls, including resends, and closes the connection.
 func (p *pipelinedConn) close() {
 	p.flushResends()
 	_ = p.conn.Close()
@@ -112,7 +111,7 @@ func (p *pipelinedConn) close() {
 	p.reader.Wait()
 }
 
-// resetDeadline sets the time limit of the next answer, or none if no call is in flight.
+// resetDeadline sets the read deadline for the next reply, or clears it if no call is in flight.
 func (p *pipelinedConn) resetDeadline() {
 	p.deadlineMu.Lock()
 	defer p.deadlineMu.Unlock()
@@ -123,8 +122,8 @@ func (p *pipelinedConn) resetDeadline() {
 	_ = p.conn.SetReadDeadline(deadline)
 }
 
-// readLoop answers the calls until the connection ends, and then those that get no answer. It always waits for a reply, so
-// that it notices when the server closes the connection.
+// readLoop handles replies until the connection fails, then answers the remaining calls as in doubt. It reads even when
+// idle, to detect that the server has closed the connection.
 func (p *pipelinedConn) readLoop() {
 	err := p.readReplies()
 	p.markBroken()
@@ -134,7 +133,7 @@ func (p *pipelinedConn) readLoop() {
 	}
 }
 
-// readReplies answers the calls until the connection fails.
+// readReplies handles replies until the connection fails, and returns the cause.
 func (p *pipelinedConn) readReplies() error {
 	var b replyBatch
 	for {
@@ -142,7 +141,7 @@ func (p *pipelinedConn) readReplies() error {
 		if err != nil && !isServerError(err) {
 			return err
 		}
-		if len(p.inflight) == 0 { // the server has sent something that nobody asked for
+		if len(p.inflight) == 0 { // unsolicited reply
 			return errConnLost
 		}
 		b.take(p.inflight)
@@ -152,7 +151,7 @@ func (p *pipelinedConn) readReplies() error {
 		} else if err := p.handleReply(&b, reply); err != nil {
 			return err
 		}
-		clear(b.calls) // otherwise answered calls would stay in memory
+		clear(b.calls) // do not retain answered calls
 	}
 }
 
@@ -192,8 +191,8 @@ func (p *pipelinedConn) handleReply(b *replyBatch, reply any) (err error) {
 	return err
 }
 
-// handleErrorReply handles an error reply to the command of calls. The cause may be a single key of a batch, such as one without
-// ACL permission, so its calls are sent again one by one.
+// handleErrorReply handles an error reply to the command of calls. The cause may be a single key of a batch, such as
+// one without ACL permission, so its calls are sent again one by one.
 func (p *pipelinedConn) handleErrorReply(calls []*node.Call, err error) {
 	noScript := redis.HasErrorPrefix(err, "NOSCRIPT")
 	if noScript {
@@ -210,15 +209,14 @@ func (p *pipelinedConn) handleErrorReply(calls []*node.Call, err error) {
 // errorVote returns the vote for an error reply.
 func (p *pipelinedConn) errorVote(err error) node.Vote {
 	if redis.IsReadOnlyError(err) {
-		// The master has become a replica. If it becomes a master again, it may have other data. A new connection asks
-		// about that.
+		// The master was demoted, and may have different data if it is promoted again. The next login checks for that.
 		p.markBroken()
 	}
 	_, permanent := classifyError(err)
 	return node.Failed(err, permanent)
 }
 
-// markBroken tells the lane to replace the connection.
+// markBroken asks the sendQueue to replace the connection.
 func (p *pipelinedConn) markBroken() {
 	p.broken.Store(true)
 	p.queue.wake()

@@ -17,11 +17,11 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// newPipeConn returns a wire with a limit of a second, and the server's end of it.
+// newPipeConn returns an in-memory connection with a timeout of one second, and the server's end of it.
 func newPipeConn(t *testing.T) (*pipelinedConn, net.Conn) {
 	t.Helper()
 	n := new(ServerRegistry).Open("x", &redis.Options{}, time.Second)
-	client, server := net.Pipe() // without a buffer, so whoever writes waits until somebody reads
+	client, server := net.Pipe() // unbuffered: a write blocks until it is read
 	s := &session{client, n.newSessionClient(n.opt, client), func() bool { return true }}
 	return newPipelinedConn(n.queue, newRESPConn(s)), server
 }
@@ -35,13 +35,13 @@ func TestPipeline_SendsWithoutWaiting(t *testing.T) {
 			p.send([]*node.Call{call(a, node.Release, "x", "a")}, false)
 		}
 		for range 3 {
-			time.Sleep(900 * time.Millisecond) // each answer may take the full limit
+			time.Sleep(900 * time.Millisecond) // each reply may take the full timeout
 			_, _ = io.WriteString(server, ":1\r\n")
 			if v := a.next(t); v.Verdict != node.Granted {
 				t.Errorf("%+v", v)
 			}
 		}
-		time.Sleep(time.Minute) // without calls there is no limit
+		time.Sleep(time.Minute) // an idle connection has no deadline
 		if p.broken.Load() {
 			t.Error("the connection is lost")
 		}

@@ -1,4 +1,8 @@
-// Package redisnode is a node.Node for a real Redis master. Each operation is one Lua script. Calls go through a lane.
+// Package redisnode implements [node.Node] for a Redis master.
+//
+// A call waits in a sendQueue, whose goroutine maintains the connection, and is then written to a pipelinedConn as a
+// Lua script call, batched with its neighbors where possible. A node from [ServerRegistry.Open] has a dedicated
+// connection for this; a node from [Wrap] goes through the user's client. Subscriptions and scans bypass the queue.
 package redisnode
 
 import (
@@ -13,45 +17,47 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// wrappedShutdownTimeout is how long Serve waits for a user's client, which has limits of its own.
+// wrappedShutdownTimeout is how long Serve waits for a wrapped client, which may block until its own timeouts expire.
 const wrappedShutdownTimeout = 100 * time.Millisecond
 
-// FailoverAddr is the address in the options of a client from redis.NewFailoverClient.
+// FailoverAddr is the placeholder address in the options of a client from [redis.NewFailoverClient].
 const FailoverAddr = "FailoverClient"
 
-// Node is one Redis master.
+// Node is a client of one Redis master. Except for [Node.Own], its methods are safe for concurrent use.
 type Node struct {
 	name            string
 	registry        *ServerRegistry
 	queue           *sendQueue
-	run             func()        // serves the lane
-	shutdownTimeout time.Duration // how long Serve waits when ctx has ended
+	run             func()        // drains queue until the node is closed
+	shutdownTimeout time.Duration // how long Serve waits after its context is done
 
-	client redis.UniversalClient // the user's; nil if the node has its own connection
+	client redis.UniversalClient // the wrapped client; nil with a dedicated connection
 	owned  io.Closer             // from Own; may be nil
 
-	// For a node with its own connection:
+	// Used only with a dedicated connection.
 	opt         *redis.Options
 	dialer      *dialer
 	slotMode    atomic.Int32
 	hello       helloHook
 	credentials credentialStream
 
-	lastLogin atomic.Int64 // how long it took, in ns
+	lastLogin atomic.Int64 // duration of the last login, in nanoseconds
 
-	mu         sync.Mutex     // held by Listen and Serve, so that no listener is added while Serve waits for all
-	background sync.WaitGroup // listeners and handshakes
+	mu         sync.Mutex     // keeps new subscriptions and scans from racing with shutdown
+	background sync.WaitGroup // subscriptions, scans and handshakes
 }
 
-// Open returns a node with its own connection. It is made from opt, which Open does not change. limit is the longest
-// that each step on the network may take: connecting, a handshake, an answer. Open does no I/O.
+// Open returns a node with a dedicated connection, configured by a copy of opt. The timeout applies separately to each
+// network step: the dial, the TLS handshake and every reply. Open performs no I/O.
 func (r *ServerRegistry) Open(name string, opt *redis.Options, timeout time.Duration) *Node {
 	optCopy := *opt
 	n := &Node{name: name, opt: &optCopy, dialer: newDialer(&optCopy, timeout), registry: r, shutdownTimeout: timeout}
 	n.credentials.provider = opt.StreamingCredentialsProvider
 	n.hello.useTLS = opt.TLSConfig != nil
 	n.queue = newSendQueue(context.Background(), timeout, n.login)
-	n.queue.stallError, n.queue.failover, n.queue.maxLifetime = n.dialer.stallError, opt.Addr == FailoverAddr, opt.ConnMaxLifetime
+	n.queue.stallError = n.dialer.stallError
+	n.queue.failover = opt.Addr == FailoverAddr
+	n.queue.maxLifetime = opt.ConnMaxLifetime
 	if opt.ConnMaxIdleTime > 0 {
 		n.queue.maxIdle = min(n.queue.maxIdle, opt.ConnMaxIdleTime)
 	}
@@ -59,36 +65,39 @@ func (r *ServerRegistry) Open(name string, opt *redis.Options, timeout time.Dura
 	return n
 }
 
-// Wrap returns a node that uses a user's client, such as a cluster client, because its options are not enough to make
-// such connections. Calls are given up after limit, if the client respects that: a read that has begun has the
-// client's own time limit. The node never closes the client. Wrap does no I/O.
+// Wrap returns a node that sends its calls through client. It is for clients, such as cluster clients, whose
+// connections cannot be recreated from their options. Calls fail after timeout, although a read in progress may last
+// until the client's own timeout. The node does not close client; see [Node.Own]. Wrap performs no I/O.
 func Wrap(name string, client redis.UniversalClient, timeout time.Duration) *Node {
-	n := &Node{name: name, registry: new(ServerRegistry), client: client, queue: newSendQueue(context.Background(), timeout, nil), shutdownTimeout: wrappedShutdownTimeout}
+	n := &Node{
+		name: name, registry: new(ServerRegistry), client: client,
+		queue: newSendQueue(context.Background(), timeout, nil), shutdownTimeout: wrappedShutdownTimeout,
+	}
 	n.run = n.routeByShard
 	return n
 }
 
-// Wrap is [Wrap] for a node whose errors name the fleet's key prefix.
+// Wrap is like [Wrap], but the node's errors name the registry's key prefix.
 func (r *ServerRegistry) Wrap(name string, client redis.UniversalClient, timeout time.Duration) *Node {
 	n := Wrap(name, client, timeout)
 	n.registry = r
 	return n
 }
 
-// Own makes Serve close client when it ends. Call it before Serve.
+// Own makes [Node.Serve] close client on shutdown. It must be called before Serve.
 func (n *Node) Own(client io.Closer) { n.owned = client }
 
-// String returns the node's name. It is the address if there is one.
+// String returns the node's name, which is its address if it has one.
 func (n *Node) String() string { return n.name }
 
-// Put queues the call.
+// Put queues c without blocking.
 func (n *Node) Put(c *node.Call) { n.queue.put(c) }
 
-// Reconnect implements node.Reconnector.
+// Reconnect implements [node.Reconnector].
 func (n *Node) Reconnect() { n.queue.reconnect() }
 
-// Serve runs the lane until ctx ends. Then it ends the listeners that are left. A user's client, dialer or credentials
-// provider may hang, so Serve does not wait long for it.
+// Serve sends queued calls until ctx is done, then fails the remaining calls and ends all subscriptions. It waits only
+// a bounded time for that, since a user's client, dialer or credentials provider may hang. It always returns nil.
 func (n *Node) Serve(ctx context.Context) error {
 	ended := make(chan struct{})
 	go func() {
@@ -102,7 +111,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	if n.owned != nil {
 		n.background.Go(func() { _ = n.owned.Close() }) // may wait for a hung Sentinel
 	}
-	n.queue.cancel() // this ends the listeners' contexts too
+	n.queue.cancel() // also cancels the subscriptions
 	n.mu.Unlock()
 	select {
 	case <-ended:

@@ -27,8 +27,7 @@ func open(t *testing.T, s *redistest.Server) *redisnode.Node {
 	return n
 }
 
-// redis-server and memnode must give the same answers to the same Lua scripts. Their clocks show the same time, and
-// move only when the suite says so.
+// Redis and memnode must reply identically to the same scripts. Their clocks agree, and only the suite advances them.
 func TestConformance_RandomOperations(t *testing.T) {
 	for i := range 2 {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {

@@ -23,11 +23,11 @@ var (
 	errNoRunID    = errors.New("the server does not report a run_id in INFO, so its restarts cannot be detected")
 )
 
-// ServerRegistry knows which server is behind each node of a client. So it notices if two nodes are the same server, whose vote
-// would count twice. The zero value is ready to use.
+// ServerRegistry tracks which server is behind each node of a client, to keep a server with two addresses from voting
+// twice. The zero value is ready to use. It is safe for concurrent use once its fields are set.
 type ServerRegistry struct {
-	Guard  *node.RestartGuard // of the client; may be nil
-	Prefix string             // of the client's keys
+	Guard  *node.RestartGuard // the client's restart guard; may be nil
+	Prefix string             // the client's key prefix
 
 	// OnUnguarded, if set, is called when a login finds that Guard is on but cannot work. It must not block.
 	OnUnguarded func(n *Node, reason error)
@@ -35,11 +35,11 @@ type ServerRegistry struct {
 	unguarded atomic.Pointer[node.RestartGuard] // replaces the guard of every operation; see FoundSlots
 
 	mu     sync.Mutex
-	runIDs map[*Node]string // their run_ids, the ids of the servers' processes
+	runIDs map[*Node]string // the last run_id that each node reported
 }
 
-// identify ends the handshake of each connection for operations. The server says who it is, and checks whether it
-// remembers all its locks. If the client has no right to ask, nobody checks whether two nodes are this server.
+// identify is the last step of a login. It registers the server's run_id, detects its slot mode and checks whether it
+// may have lost locks. Without permission to read the run_id, duplicate servers go undetected.
 func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node) error {
 	guard := cmp.Or(r.unguarded.Load(), r.Guard, &node.RestartGuard{})
 	check := &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}
@@ -85,13 +85,14 @@ func (r *ServerRegistry) reportUnguarded(n *Node, reason error) {
 	}
 }
 
-// register notes that node n is the server with this id. It fails if another node is the same server.
+// register records id as the run_id of n. It fails if another node has the same one.
 func (r *ServerRegistry) register(id string, n *Node) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for other, otherID := range r.runIDs {
 		if otherID == id && other != n {
-			return configError(fmt.Sprintf("%v and %v are the same server, so only one of them votes: use a separate server for each master", n, other))
+			return configError(fmt.Sprintf("%v and %v are the same server, so only one of them votes: "+
+				"use a separate server for each master", n, other))
 		}
 	}
 	if r.runIDs == nil {

@@ -6,8 +6,9 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// answerOrResend answers a call, unless it must be sent again. An acquire must not come after its own release. So if one call is
-// sent again, all later ones are too. What was granted stands, but a release may have come too early.
+// answerOrResend answers c with v, or schedules it to be resent. An acquire must never run after its own release, so
+// once one call is resent, the later ones are too. A granted call is answered immediately, but unless it is an acquire
+// it is also repeated, since it may have run too early.
 func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	defer p.pending.Done()
 	if len(p.resends) == 0 && !resend {
@@ -32,8 +33,8 @@ func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	p.queue.wake()
 }
 
-// withStoredTicket returns op for a server that has its ticket. A grant does not remove a ticket that counts as new,
-// which would then block other waiters until it expires.
+// withStoredTicket returns op for a server that has already stored its ticket. A grant does not remove a ticket marked
+// as new, which would then block other waiters until it expires.
 func withStoredTicket(op node.Op) *node.Op {
 	ticket := *op.Ticket
 	ticket.New = false
@@ -41,8 +42,8 @@ func withStoredTicket(op node.Op) *node.Op {
 	return &op
 }
 
-// cancelResends refuses the acquires of holder that wait to be sent again. A later one was granted, and they would move its
-// permit to another slot (I2).
+// cancelResends refuses the acquires of holder that are waiting to be resent. A later one was granted, and they would
+// move its permit to another slot (I2).
 func (p *pipelinedConn) cancelResends(holder string) {
 	p.resends = slices.DeleteFunc(p.resends, func(c *node.Call) bool {
 		if c.Op.Kind != node.Acquire || c.Op.Holder != holder {
@@ -53,7 +54,7 @@ func (p *pipelinedConn) cancelResends(holder string) {
 	})
 }
 
-// flushResends waits for all answers, and sends the calls in again until none is left.
+// flushResends drains the pipeline, then resends calls until none is left.
 func (p *pipelinedConn) flushResends() {
 	p.pending.Wait()
 	for p.needsResend.Swap(false) {

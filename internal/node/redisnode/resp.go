@@ -9,7 +9,7 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 )
 
-// respConn is a session after the handshake. Its client is not used any more.
+// respConn is a session that redigo has taken over after the handshake. Its go-redis client is no longer used.
 type respConn struct {
 	redigo.Conn
 	*session
@@ -17,7 +17,7 @@ type respConn struct {
 
 func newRESPConn(s *session) *respConn { return &respConn{newBufferedConn(noDeadlineConn{s.Conn}), s} }
 
-// Receive returns a reply as go-redis would: texts are strings, and an error of the server is a redis.Error.
+// Receive returns the next reply as go-redis would: a bulk string as a string, and an error reply as a [redis.Error].
 func (c *respConn) Receive() (any, error) {
 	reply, err := c.Conn.Receive()
 	if e, ok := errors.AsType[redigo.Error](err); ok {
@@ -29,13 +29,13 @@ func (c *respConn) Receive() (any, error) {
 // Close closes the session.
 func (c *respConn) Close() error { return c.session.Close() }
 
-// noDeadlineConn is a connection whose deadline redigo does not change. It would do so before each reply.
+// noDeadlineConn keeps redigo from resetting the read deadline before each reply.
 type noDeadlineConn struct{ net.Conn }
 
-// SetReadDeadline does nothing.
+// SetReadDeadline is a no-op.
 func (noDeadlineConn) SetReadDeadline(time.Time) error { return nil }
 
-// bytesToStrings turns the bytes in a reply into strings.
+// bytesToStrings converts the byte slices in reply to strings, modifying arrays in place.
 func bytesToStrings(reply any) any {
 	switch r := reply.(type) {
 	case []byte:

@@ -30,8 +30,8 @@ type shardIterator interface {
 	ForEachMaster(ctx context.Context, f func(ctx context.Context, shard *redis.Client) error) error
 }
 
-// Scan implements node.Scanner. It uses a connection of its own, on which the node timeout applies to each page. A node
-// made by [Wrap] uses the user's client, with that client's timeouts.
+// Scan implements [node.Scanner]. It opens a separate connection, on which the node timeout applies to each page. A
+// node from [Wrap] uses the wrapped client and its timeouts.
 func (n *Node) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
 	s := &keyScan{match: "*" + globEscaper.Replace(substring) + "*", keep: keep}
 	var err error

@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// readerOp returns a step of a waiting reader.
+// readerOp returns an operation of a waiting reader.
 func readerOp(kind node.Kind) *node.Op {
 	keys, _ := node.NewKeys("lock", "a") // the name is valid
 	ticket := &node.Ticket{Waiter: "reader", Channel: "c", Number: 10, Fair: true, Settled: true}
@@ -95,18 +95,18 @@ func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
 	}
 }
 
-// After a plain restart, a master has forgotten only locks from before the start of its process. If anything else may
-// have happened, the silence counts from now.
+// A plain restart loses only locks that predate the process. If data may have been lost in any other way, the
+// quarantine starts now.
 func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 	record := node.RecordKey("x")
-	earlier := strings.Repeat("e", 40) // the process before
+	earlier := strings.Repeat("e", 40) // the previous run_id
 	for name, tt := range map[string]struct {
 		happened func(db *redis.Client)
 		restart  bool
 	}{
-		"it restarted empty":          {func(*redis.Client) {}, true},
-		"it restarted with its data":  {func(db *redis.Client) { db.Set(t.Context(), record, earlier, 0) }, true},
-		"it was silent, and restarts": {func(db *redis.Client) { db.Set(t.Context(), record, earlier+" old 5 60000", 0) }, true},
+		"it restarted empty":               {func(*redis.Client) {}, true},
+		"it restarted with its data":       {func(db *redis.Client) { db.Set(t.Context(), record, earlier, 0) }, true},
+		"it was quarantined, and restarts": {func(db *redis.Client) { db.Set(t.Context(), record, earlier+" old 5 60000", 0) }, true},
 		"it was flushed": {func(db *redis.Client) {
 			db.Set(t.Context(), record, earlier, 0)
 			db.FlushAll(t.Context())
@@ -133,7 +133,7 @@ func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			// Redis counts full seconds. So here it thinks that it is almost a second older than it is.
+			// Redis counts whole seconds, so this start makes it overstate its uptime by almost a second.
 			start := time.Now().Truncate(time.Second).Add(900 * time.Millisecond)
 			s, clock := redistest.StartStill(t, start)
 			now := start.Add(time.Hour + 200*time.Millisecond)
@@ -146,7 +146,7 @@ func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 			op := &node.Op{Kind: node.Check, Guard: guard, Floor: now.UnixMicro()}
 			since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine()
 			if restart := since.Before(start.Add(2 * time.Second)); restart != tt.restart || since.Before(start) || since.After(now) {
-				t.Errorf("the silence counts from %v after the start of the process", since.Sub(start))
+				t.Errorf("the quarantine counts from %v after the start of the process", since.Sub(start))
 			}
 		})
 	}

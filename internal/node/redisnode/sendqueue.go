@@ -11,43 +11,46 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// maxQueued limits how many calls wait for a node. Beyond it, only releases and removals of tickets are accepted.
+// maxQueued bounds the calls queued for a node. Beyond it, only releases and dequeues are accepted.
 const maxQueued = 4096
 
-// sendQueue sends calls to one node, in the order in which they were put. One goroutine sends all that wait, without waiting
-// for answers. So a frozen node costs only a few goroutines and a limited queue.
+// sendQueue sends calls to one node in FIFO order. A single goroutine pipelines them, so a hung node costs only a few
+// goroutines and a bounded queue.
 //
-// While there is no connection, the calls stay in the queue. So if the node is down, its calls were never sent, and none
-// is in doubt. Then the sendQueue tries to reach the node in the background. Calls fail at once, so that nobody waits for it.
+// Calls stay queued until a connection is up, so a failure to connect leaves none in doubt. After such a failure the
+// node is down: calls fail immediately while the queue reconnects in the background.
 type sendQueue struct {
 	login       func(ctx context.Context) (conn, error)
-	stallError  func() error    // says what a slow login is waiting for
-	timeout     time.Duration   // the longest that an answer may take
-	maxIdle     time.Duration   // how long after the last call a connection is still used
-	maxLifetime time.Duration   // the longest that it is used; 0: no limit
-	failover    bool            // a Sentinel names the master: followMaster replaces connections, not idle and life
-	ctx         context.Context // ends with the lane
+	stallError  func() error    // names the step that a slow login is in
+	timeout     time.Duration   // for each reply
+	maxIdle     time.Duration   // of a connection
+	maxLifetime time.Duration   // of a connection; 0 means unlimited
+	failover    bool            // behind Sentinels: followMaster applies instead of maxIdle and maxLifetime
+	ctx         context.Context // canceled when the node is closed
 	cancel      context.CancelFunc
 	wakeup      chan struct{}
 
 	mu      sync.Mutex
 	calls   []*node.Call
-	down    *node.Vote // the answer to every call while the node is down
-	lastPut time.Time  // when the last call came while the node was down
-	recheck bool       // the next calls must not depend on an earlier connection attempt or an unanswered connection
+	down    *node.Vote // while the node is down, the vote for every call
+	lastPut time.Time  // time of the last call while the node was down
+	recheck bool       // set by reconnect: distrust earlier dials and an unconfirmed connection
 
-	// Only for the goroutine:
-	conn          *pipelinedConn // nil: there is no connection
-	pendingLogin  *pendingLogin  // nil: no login is in flight
-	dialedAt      time.Time      // when the login of wire began
-	loginFailedAt time.Time      // when the last login failed
-	lastSend      time.Time      // when the last call was sent over it
-	used          bool           // it has carried calls
-	batch         []*node.Call   // its memory is used again
+	// Owned by the goroutine that drains the queue.
+	conn          *pipelinedConn // nil while disconnected
+	pendingLogin  *pendingLogin  // nil unless a login is in flight
+	dialedAt      time.Time      // when the login of conn began
+	loginFailedAt time.Time
+	lastSend      time.Time    // on conn
+	used          bool         // conn has carried calls
+	batch         []*node.Call // reused by dequeue
 }
 
 func newSendQueue(ctx context.Context, timeout time.Duration, login func(ctx context.Context) (conn, error)) *sendQueue {
-	q := &sendQueue{login: login, stallError: func() error { return errNoReply }, timeout: timeout, maxIdle: maxIdle, wakeup: make(chan struct{}, 1)}
+	q := &sendQueue{
+		login: login, stallError: func() error { return errNoReply }, timeout: timeout, maxIdle: maxIdle,
+		wakeup: make(chan struct{}, 1),
+	}
 	q.ctx, q.cancel = context.WithCancel(ctx)
 	return q
 }
@@ -63,11 +66,11 @@ func (q *sendQueue) put(c *node.Call) {
 func (q *sendQueue) wake() {
 	select {
 	case q.wakeup <- struct{}{}:
-	default: // it has been woken already
+	default: // a wake-up is already pending
 	}
 }
 
-// enqueue puts a call into the queue. If it cannot, it returns the answer to the call.
+// enqueue appends c and returns nil, or returns the vote with which c is rejected.
 func (q *sendQueue) enqueue(c *node.Call) *node.Vote {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +91,7 @@ func (q *sendQueue) enqueue(c *node.Call) *node.Vote {
 	return nil
 }
 
-// run serves the node until the lane's context ends.
+// run maintains the connection and sends calls until the node is closed.
 func (q *sendQueue) run() {
 	defer q.failAll(unsentVote(errClosed))
 	defer q.discardLogin()
@@ -107,7 +110,7 @@ func (q *sendQueue) run() {
 			q.conn.flushResends()
 		case q.failover && q.followMaster():
 		default:
-			if len(q.batch) > 1 || len(q.conn.inflight) > 1 { // otherwise the last caller was alone, and this one may be too
+			if len(q.batch) > 1 || len(q.conn.inflight) > 1 { // yielding would only delay a lone caller
 				q.yieldToCallers()
 			}
 			q.sendQueued(false)
@@ -115,7 +118,7 @@ func (q *sendQueue) run() {
 	}
 }
 
-// awaitWork waits until there is something to do. It returns false if the lane's context has ended.
+// awaitWork blocks until run has work. It reports false if the node is closed.
 func (q *sendQueue) awaitWork() bool {
 	for q.ctx.Err() == nil && !q.hasWork() {
 		select {
@@ -126,8 +129,8 @@ func (q *sendQueue) awaitWork() bool {
 	return q.ctx.Err() == nil
 }
 
-// yieldToCallers lets other goroutines put their calls, for as long as the queue grows. So batches are larger under load, and a
-// caller that is alone does not wait.
+// yieldToCallers yields the processor for as long as the queue keeps growing. This enlarges batches under load without
+// adding a fixed delay.
 func (q *sendQueue) yieldToCallers() {
 	for before, grows := 0, true; grows; {
 		runtime.Gosched()
@@ -139,18 +142,19 @@ func (q *sendQueue) yieldToCallers() {
 	}
 }
 
-// hasWork reports whether there is something to do. It is so if calls wait, or if the node is down and was asked for
-// lately. If nobody has asked for it lately, it no longer counts as down: the next call waits for a new attempt.
+// hasWork reports whether calls are queued or the connection needs attention. After reconnectWindow without calls it
+// clears the down state, which stops the reconnects and makes the next call wait for a new attempt.
 func (q *sendQueue) hasWork() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.down != nil && time.Since(q.lastPut) > reconnectWindow {
 		q.down = nil
 	}
-	return q.down != nil || len(q.calls) > 0 || q.pendingLogin.finished() || q.conn != nil && (q.conn.broken.Load() || q.conn.needsResend.Load())
+	return q.down != nil || len(q.calls) > 0 || q.pendingLogin.finished() ||
+		q.conn != nil && (q.conn.broken.Load() || q.conn.needsResend.Load())
 }
 
-// failAll answers the queued calls, and all later ones until the node is reached.
+// failAll answers the queued calls with v, and all later ones until the node is reachable again.
 func (q *sendQueue) failAll(v *node.Vote) {
 	q.mu.Lock()
 	queue := q.markDown(v)
@@ -174,7 +178,8 @@ func answerAll(calls []*node.Call, v *node.Vote) {
 	}
 }
 
-// sendQueued sends the next calls, except those that were dropped. fresh means that they have waited for this connection.
+// sendQueued sends as many calls as the pipeline can take, skipping dropped ones. If fresh is set, they have waited for
+// this connection.
 func (q *sendQueue) sendQueued(fresh bool) {
 	capacity := q.conn.awaitCapacity()
 	queued, recheck := q.takeRecheck()
@@ -196,11 +201,11 @@ func (q *sendQueue) sendQueued(fresh bool) {
 	if len(batch) > 0 {
 		q.lastSend, q.used = time.Now(), true
 		q.conn.send(batch, false)
-		clear(batch) // otherwise answered calls would stay in memory
+		clear(batch) // do not retain answered calls
 	}
 }
 
-// dequeue removes up to n calls from the queue. The result is valid until the dequeue call.
+// dequeue removes and returns up to n calls. The slice is valid until the next dequeue.
 func (q *sendQueue) dequeue(n int) []*node.Call {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -212,21 +217,21 @@ func (q *sendQueue) dequeue(n int) []*node.Call {
 	return q.batch
 }
 
-// unreachableVote returns the answer to calls that could not be sent because there is no connection.
+// unreachableVote returns the vote for calls that were not sent because connecting failed with err.
 func (q *sendQueue) unreachableVote(err error) *node.Vote {
 	v := unsentVote(q.maskContextError(err))
 	_, v.Permanent = classifyError(err)
 	return v
 }
 
-// maskContextError makes sure that only the caller's context can be the reason for context.DeadlineExceeded and context.Canceled.
-// Otherwise the errors of the lane's maskContextError limits, and of a dial that took too long, would match these too.
+// maskContextError keeps internal timeouts and cancellations from matching [context.DeadlineExceeded] and
+// [context.Canceled], which are reserved for the caller's context.
 func (q *sendQueue) maskContextError(err error) error {
 	switch {
 	case q.ctx.Err() != nil:
 		return errClosed
-	case errors.Is(err, context.DeadlineExceeded) && err.Error() == context.DeadlineExceeded.Error(): // this text helps nobody
-		return errNoReply
+	case errors.Is(err, context.DeadlineExceeded) && err.Error() == context.DeadlineExceeded.Error():
+		return errNoReply // the bare text names no cause
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return errors.New(err.Error())
 	default:

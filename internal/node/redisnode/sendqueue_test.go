@@ -50,7 +50,7 @@ func TestSendQueue_DeadNodeLeavesNothingInDoubt(t *testing.T) {
 	s.Kill()
 	n.Put(call(a, node.Acquire, "x", "a")) // may be sent over the dead connection
 	a.next(t)
-	redistest.Eventually(t, "the error says that nobody listens", func() bool {
+	redistest.Eventually(t, "the connection is refused", func() bool {
 		n.Put(call(a, node.Acquire, "x", "a"))
 		v := a.next(t)
 		if v.Delivery != node.Unsent {
@@ -80,9 +80,9 @@ func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
 		t.Fatalf("%+v", v)
 	}
 	if errors.Is(v.Err, context.DeadlineExceeded) {
-		t.Errorf("the lane's own limit looks like the caller's: %v", v.Err)
+		t.Errorf("the queue's own timeout looks like the caller's: %v", v.Err)
 	}
-	// From now on, the lane asks whether the node is there before it sends anything.
+	// From now on, nothing is sent until a login succeeds.
 	n.Put(call(a, node.Acquire, "x", "b"))
 	if v := a.next(t); v.Delivery != node.Unsent {
 		t.Errorf("while frozen: %+v", v)
@@ -116,7 +116,7 @@ func TestSendQueue_IsBounded(t *testing.T) {
 		}
 	}
 	if v := given.next(t); errors.Is(v.Err, node.ErrQueueFull) {
-		t.Error("a release found no room")
+		t.Error("a release was rejected")
 	}
 	if full < 1000 || full > 1000+maxInflight {
 		t.Errorf("%d of %d calls were turned away", full, calls)
@@ -164,7 +164,7 @@ func TestSendQueue_CloseFailsQueuedCalls(t *testing.T) {
 	for range 10 {
 		n.Put(call(a, node.Acquire, "x", "a"))
 	}
-	if err := n.Close(); err != nil { // does not wait for the node, or the answers would name the limit
+	if err := n.Close(); err != nil { // waiting for the node would turn the votes into timeouts
 		t.Error(err)
 	}
 	for range 10 {

@@ -9,21 +9,21 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// session is a connection, and a client that has no other one.
+// session is a connection together with a go-redis client that is bound to it.
 type session struct {
 	net.Conn
 	client *redis.Client
 	stop   func() bool
 }
 
-// Close closes the connection before the client, which would wait for a read.
+// Close closes the connection first, since closing the client waits for a read in progress.
 func (s *session) Close() error {
 	s.stop()
 	_ = s.Conn.Close()
 	return s.client.Close()
 }
 
-// openSession makes a connection that lasts until ctx ends. Whoever reads from it or writes to it need not look at ctx.
+// openSession dials a connection that is closed when ctx is done, so reads and writes need not watch ctx.
 func (n *Node) openSession(ctx context.Context, d *dialer, opt *redis.Options) (*session, error) {
 	conn, err := d.open(ctx)
 	if err != nil {
@@ -32,9 +32,9 @@ func (n *Node) openSession(ctx context.Context, d *dialer, opt *redis.Options) (
 	return &session{conn, n.newSessionClient(opt, conn), context.AfterFunc(ctx, func() { _ = conn.Close() })}, nil
 }
 
-// newSessionClient returns a client that has only this connection. It does not retry, and has no longer time limits than the
-// node. It leaves out parts of the handshake that cost round trips, and that old and managed servers refuse. From the
-// user's options it takes those that a connection needs, and no others, such as a cache's.
+// newSessionClient returns a client that uses only conn, never retries and observes the node timeout. It skips the
+// optional parts of the handshake, which cost round trips and which old or managed servers reject. Of opt it copies
+// only what a login needs, and not, for example, client-side caching.
 func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client {
 	timeout, unused := n.dialer.timeout, make(chan net.Conn, 1)
 	unused <- conn
@@ -53,11 +53,13 @@ func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client
 		},
 		ReadTimeout: timeout, WriteTimeout: timeout, PoolTimeout: timeout, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialerRetries: 1, PoolSize: 1,
-		Protocol:        2, // redigo knows no other
+		Protocol:        2, // redigo supports only RESP2
 		DisableIdentity: true,
 
-		// Without the type, NewClient would look the host up, and could hang for two seconds.
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone},
+		// Without EndpointType, NewClient resolves the host, which can block for two seconds.
+		MaintNotificationsConfig: &maintnotifications.Config{
+			Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone,
+		},
 	}
 	if n.credentials.provider != nil {
 		o.CredentialsProviderContext = n.credentials.latest
@@ -68,7 +70,7 @@ func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client
 	return c
 }
 
-// setRecentOptions sets the options of a private client that not every supported version of go-redis has.
+// setRecentOptions sets the session client's options that not every supported version of go-redis has.
 func setRecentOptions(private, user *redis.Options) {
 	field := func(o *redis.Options, name string) reflect.Value { return reflect.ValueOf(o).Elem().FieldByName(name) }
 	if f := field(private, "PipelinePoolSize"); f.CanInt() {

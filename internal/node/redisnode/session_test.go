@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A new version of go-redis may have options that a private client needs, such as another way to log in: see private.
+// A new version of go-redis may add options that newSessionClient must copy, such as another way to authenticate.
 func TestSessionClient_KnowsEveryOption(t *testing.T) {
 	known := strings.Fields(`Network Addr NodeAddress ClientName Dialer OnConnect Protocol Username Password CredentialsProvider
 		CredentialsProviderContext StreamingCredentialsProvider DB MaxRetries MinRetryBackoff MaxRetryBackoff DialTimeout DialerRetries
@@ -22,7 +22,7 @@ func TestSessionClient_KnowsEveryOption(t *testing.T) {
 		ClientSideCacheTrackingMode ClientSideCacheable CommandMetadata`)
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[redis.Options]()) {
 		if f.IsExported() && !slices.Contains(known, f.Name) {
-			t.Errorf("redis.Options.%s is new: does a private client need it?", f.Name)
+			t.Errorf("redis.Options.%s is new: does a session client need it?", f.Name)
 		}
 	}
 }
@@ -38,6 +38,6 @@ func TestSessionClient_KeepsAuthEmptyPassword(t *testing.T) {
 	field(&user).SetBool(true)
 	setRecentOptions(&private, &user)
 	if !field(&private).Bool() {
-		t.Error("the private client would log in as the default user")
+		t.Error("the session client would log in as the default user")
 	}
 }

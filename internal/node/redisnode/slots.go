@@ -17,17 +17,18 @@ const slotSamples = 32
 // ErrShard describes a master whose [SlotMode] is [SomeSlots].
 var ErrShard = errors.New("it is one shard of a Redis Cluster: use redis+cluster:// or a cluster client")
 
-// SlotMode says how a master restricts the keys of a script.
+// SlotMode describes how a master restricts the keys of a script.
 type SlotMode int32
 
 // The slot modes.
 const (
-	NoSlots   SlotMode = iota // any keys of this client go together; also before the first login
+	NoSlots   SlotMode = iota // a script may combine any of the client's keys; assumed before the first login
 	AllSlots                  // it serves every hash slot, but only one per script
 	SomeSlots                 // it redirects some hash slots to other servers
 )
 
-// SlotMode returns what the last login found. It is AllSlots for a user's client, which may be a cluster client.
+// SlotMode returns the mode found by the last login. It is [AllSlots] for a wrapped client, which may be a cluster
+// client.
 func (n *Node) SlotMode() SlotMode {
 	if n.client != nil {
 		return AllSlots
@@ -35,8 +36,8 @@ func (n *Node) SlotMode() SlotMode {
 	return SlotMode(n.slotMode.Load())
 }
 
-// FoundSlots reports whether a login has found a master in mode AllSlots. From then on the restart guard is off on all
-// masters, because its keys are not in the slots of the locks.
+// FoundSlots reports whether a login has found a master in mode [AllSlots]. From then on the restart guard is off on
+// all masters, because its keys are not in the slots of the locks.
 func (r *ServerRegistry) FoundSlots() bool { return r.unguarded.Load() != nil }
 
 // sampleKey returns a key of an arbitrary lock. If the prefix has a hash tag, all such keys share a slot with those of
@@ -84,8 +85,8 @@ func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *N
 	return nil
 }
 
-// adaptToSlots returns op as it must be sent over c: without the restart guard once [ServerRegistry.FoundSlots] holds. This cannot be
-// decided earlier, as the first operations are queued before the first login.
+// adaptToSlots returns op as it must be sent over c: without the restart guard once [ServerRegistry.FoundSlots] holds.
+// This cannot be decided earlier, as the first operations are queued before the first login.
 func adaptToSlots(c conn, op *node.Op) *node.Op {
 	own, ok := c.(*nodeConn)
 	if !ok || !own.node.registry.FoundSlots() || !op.Guard.Enabled() && !op.Long {

@@ -9,48 +9,47 @@ import (
 )
 
 const (
-	// pingInterval is how long the listener waits for a message before it asks whether the server is still there.
+	// pingInterval is how long a subscription may be idle before it pings the server.
 	pingInterval = 5 * time.Second
-	// minBackoff and maxWait are the shortest and the longest pause between two attempts to subscribe. Each pause is
-	// twice as long as the last.
+	// minBackoff and maxBackoff bound the exponential backoff between attempts to subscribe.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 5 * time.Second
-	// permanentBackoff is the pause if somebody has to change something first.
+	// permanentBackoff is the pause after a permanent error, such as a missing ACL permission.
 	permanentBackoff = 30 * time.Second
-	// wrappedSubscribeTimeout is the limit of a listener over a user's client, which has limits of its own.
+	// wrappedSubscribeTimeout replaces the node timeout for a wrapped client, which also has timeouts of its own.
 	wrappedSubscribeTimeout = 5 * time.Second
 )
 
-// subscription receives the messages on one channel, over its own connection. One goroutine subscribes, calls heard and
-// state, and subscribes again if the connection is lost.
+// subscription receives the messages of one pub/sub channel on a separate connection. One goroutine subscribes, runs
+// the callbacks and resubscribes after a failure.
 //
-// go-redis would subscribe again by itself, and tell nobody. So a PubSub has only one connection, and the first error
-// ends both.
+// go-redis would resubscribe silently and hide the gap, so each [redis.PubSub] is discarded when its connection fails.
 type subscription struct {
 	node      *Node
 	channel   string
 	onMessage func(message string)
 	onState   func(err error)
 
-	timeout          time.Duration // for connecting, for a handshake, for an answer
+	timeout          time.Duration // for each dial, handshake step and reply
 	pingInterval     time.Duration
-	permanentBackoff time.Duration // permanentWait
+	permanentBackoff time.Duration
 
-	ctx    context.Context // ends with the listener or the node
+	ctx    context.Context // canceled by stop, or when the node is closed
 	cancel context.CancelFunc
 
-	callbackMu sync.Mutex // held while heard or state runs
+	callbackMu sync.Mutex // guards stopped; held while a callback runs
 	stopped    bool
 
-	dialer *dialer // nil for a user's client
+	dialer *dialer // nil for a wrapped client
 
-	// Only for the goroutine:
-	reported bool // state was called
-	up       bool // the last call of state was with nil
+	// Owned by run.
+	reported bool // onState has been called
+	up       bool // its last argument was nil
 }
 
-// Listen calls heard with each message on the channel. It calls state with nil when a subscription is confirmed, and
-// with the reason when there is none for now. Listen returns at once: a goroutine does the I/O and makes all calls.
+// Listen calls onMessage for each message on channel. It calls onState with nil when the subscription is confirmed, and
+// with the cause when it is unavailable. Listen returns immediately; the callbacks run on one goroutine and must not
+// call stop.
 func (n *Node) Listen(channel string, onMessage func(message string), onState func(err error)) (stop func()) {
 	return n.startSubscription(n.newSubscription(channel, onMessage, onState))
 }
@@ -68,11 +67,11 @@ func (n *Node) newSubscription(channel string, onMessage func(message string), o
 	return s
 }
 
-// startSubscription runs the listener, and returns the function that ends it.
+// startSubscription runs s in the background until stop is called or the node is closed.
 func (n *Node) startSubscription(s *subscription) (stop func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.queue.ctx.Err() != nil { // Serve may no longer wait for this one, but it only has to say that the client is closed
+	if n.queue.ctx.Err() != nil { // too late for Serve to wait, but run only reports errClosed
 		go s.run()
 	} else {
 		n.background.Go(s.run)
@@ -80,8 +79,8 @@ func (n *Node) startSubscription(s *subscription) (stop func()) {
 	return s.stop
 }
 
-// stop ends the listener, and waits for a call that is running. It does not wait for the goroutine: this may hang in a
-// user's client until that client's limits end it. Serve waits for it.
+// stop cancels the subscription and waits for a running callback. Waiting for the goroutine is left to Serve, since it
+// may be blocked in a wrapped client until that client times out.
 func (s *subscription) stop() {
 	s.callbackMu.Lock()
 	s.stopped = true
@@ -111,7 +110,7 @@ func (s *subscription) run() {
 	s.reportState(errClosed)
 }
 
-// reportState calls state if something has changed.
+// reportState calls onState for the initial state and for each change between up and down.
 func (s *subscription) reportState(err error) {
 	if s.reported && s.up == (err == nil) {
 		return
@@ -120,7 +119,7 @@ func (s *subscription) reportState(err error) {
 	s.runCallback(func() { s.onState(err) })
 }
 
-// runCallback calls f, unless the listener was stopped.
+// runCallback calls f unless the subscription has been stopped.
 func (s *subscription) runCallback(f func()) {
 	s.callbackMu.Lock()
 	defer s.callbackMu.Unlock()
@@ -129,11 +128,11 @@ func (s *subscription) runCallback(f func()) {
 	}
 }
 
-// subscribe makes a connection, subscribes, and receives messages until this ends. It returns the reason.
+// subscribe connects, subscribes and receives messages until the connection fails. It returns the cause.
 func (s *subscription) subscribe() error {
 	var pubsub *redis.PubSub
 	open := func(ctx context.Context, client redis.UniversalClient) error {
-		pubsub = client.Subscribe(ctx) // without a channel it does no I/O, so that no error gets lost
+		pubsub = client.Subscribe(ctx) // given a channel, this call would discard the error
 		err := pubsub.Subscribe(ctx, s.channel)
 		if err != nil {
 			_ = pubsub.Close()
@@ -159,14 +158,14 @@ func (s *subscription) subscribe() error {
 	return s.receiveMessages(pubsub)
 }
 
-// pubSubReply is what go-redis returns for something that the server sent.
+// pubSubReply is a result of [redis.PubSub.Receive].
 type pubSubReply struct {
 	value any
 	err   error
 }
 
-// receiveMessages receives messages until the connection ends. A goroutine reads them without a time limit. A limit in the middle
-// of a message would lose it, and go-redis would take the rest for something else.
+// receiveMessages delivers messages until the connection fails. A second goroutine reads without a deadline, because a
+// timeout in the middle of a message would lose it and desynchronize the stream.
 func (s *subscription) receiveMessages(pubsub *redis.PubSub) error {
 	ctx, cancel := context.WithCancel(s.ctx)
 	replies := make(chan pubSubReply)
@@ -208,7 +207,7 @@ func (s *subscription) receiveMessages(pubsub *redis.PubSub) error {
 	}
 }
 
-// readPubSub passes on what comes, until the connection fails.
+// readPubSub forwards replies until the connection fails or ctx is done.
 func readPubSub(ctx context.Context, pubsub *redis.PubSub, replies chan<- pubSubReply) {
 	for {
 		v, err := pubsub.Receive(ctx)

@@ -74,7 +74,7 @@ func TestSubscription_ReportsOutageOnce(t *testing.T) {
 	e.wantMessage(t, s.DB, "a")
 }
 
-// go-redis would make another connection by itself, and nobody would hear whether it works.
+// Left to itself, go-redis would reconnect without reporting it.
 func TestSubscription_ReconnectsOnce(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	e, _ := listen(t, openNode(t, s), nil)
@@ -144,7 +144,7 @@ func TestSubscription_PingsWhenIdle(t *testing.T) {
 	}
 }
 
-// A time limit in the middle of a message would lose it.
+// A read timeout in the middle of a message would lose it.
 func TestSubscription_ReadsFragmentedMessage(t *testing.T) {
 	confirmed := "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n"
 	addr := startSubscribeServer(t, confirmed, "*3\r\n$7\r\nmessage\r\n$9\r\nlock", ":wake\r\n$1\r\na\r\n")
@@ -171,12 +171,12 @@ func TestSubscription_RetriesDeniedChannel(t *testing.T) {
 	a := newVoteRecorder()
 	n.Put(call(a, node.Acquire, "x", "a"))
 	if v := a.next(t); v.Verdict != node.Granted {
-		t.Errorf("the lane: %+v", v)
+		t.Errorf("acquire: %+v", v)
 	}
 	s.ACL(t, "x &"+channel) // Redis 6.2 does not disconnect a user who loses allchannels
 	eager.wantUp(t)
 	eager.wantMessage(t, s.DB, "a")
-	patient.wantQuiet(t, shortTimeout) // it tries again only after permanentWait
+	patient.wantQuiet(t, shortTimeout) // it retries only after permanentBackoff
 	s.ACL(t, "x resetchannels &other") // this disconnects the user
 	_ = eager.wantDown(t)
 }
@@ -220,13 +220,13 @@ func TestSubscription_StopInterrupts(t *testing.T) {
 		frozen bool
 		until  func(e *eventRecorder)
 	}{
-		"a dial that heeds nothing": {open(redis.Options{Dialer: hang}), false, func(*eventRecorder) { <-dialing }},
-		"a handshake":               {open(redis.Options{Addr: s.Addr}), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
-		"a confirmation":            {open(redis.Options{Addr: startSubscribeServer(t)}), false, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
-		"a user's silence":          {serve(t, Wrap("", user, timeout)), false, func(e *eventRecorder) { e.wantUp(t) }},
-		"silence":                   {open(redis.Options{Addr: s.Addr}), false, func(e *eventRecorder) { e.wantUp(t) }},
-		"a wait":                    {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *eventRecorder) { _ = e.wantDown(t) }},
-		"a user's handshake":        {serve(t, Wrap("", user, timeout)), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a dial that ignores ctx": {open(redis.Options{Dialer: hang}), false, func(*eventRecorder) { <-dialing }},
+		"a handshake":             {open(redis.Options{Addr: s.Addr}), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a confirmation":          {open(redis.Options{Addr: startSubscribeServer(t)}), false, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a user's silence":        {serve(t, Wrap("", user, timeout)), false, func(e *eventRecorder) { e.wantUp(t) }},
+		"silence":                 {open(redis.Options{Addr: s.Addr}), false, func(e *eventRecorder) { e.wantUp(t) }},
+		"a wait":                  {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *eventRecorder) { _ = e.wantDown(t) }},
+		"a user's handshake":      {serve(t, Wrap("", user, timeout)), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.frozen {
@@ -293,7 +293,7 @@ func TestSubscription_DoesNotLeak(t *testing.T) {
 	goroutines, before := runtime.NumGoroutine(), clients()
 	for i := range 50 {
 		e, stop := listen(t, n, nil)
-		if i%2 == 0 { // otherwise it is stopped in the middle of something
+		if i%2 == 0 { // the others are stopped while connecting
 			e.wantUp(t)
 		}
 		stop()
@@ -341,7 +341,7 @@ func TestSubscription_EndsWithNode(t *testing.T) {
 		t.Error(err)
 	}
 	if len(up.events) != 1 || len(begun.events) != 1 {
-		t.Error("Close has not waited for the listeners")
+		t.Error("Close has not waited for the subscriptions")
 	}
 	after, stop := listen(t, n, nil)
 	for _, e := range []*eventRecorder{up, begun, after} {

@@ -16,6 +16,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const timeout = time.Second
 
+// scaled returns the size of a test: n, or a tenth of it with -short.
+func scaled(n int) int {
+	if testing.Short() {
+		return n / 10
+	}
+	return n
+}
+
 func TestConformance_EdgeCases(t *testing.T) {
 	nodetest.Table(t, memnode.New("m", timeout))
 }
@@ -32,7 +40,7 @@ func TestConformance_WithItself(t *testing.T) {
 		nodetest.Run(t, nodetest.Pair{
 			A: a, B: b, Now: a.Now, Pass: time.Sleep, Forget: func() { a.Wipe(); b.Wipe() },
 			Evict: func(key string) { a.Evict(key); b.Evict(key) },
-		}, 1, 20_000)
+		}, 1, scaled(20_000))
 	})
 }
 
@@ -60,6 +68,6 @@ func TestBatch_MatchesGeneralScripts(t *testing.T) {
 				votes = append(votes, a.RunBatch(ops[len(votes):])...)
 			}
 			return votes
-		}, 1, 1000)
+		}, 1, scaled(1000))
 	})
 }

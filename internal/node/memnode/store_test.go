@@ -29,17 +29,17 @@ func TestStore_KeyOutlivesLastMillisecond(t *testing.T) {
 func TestStore_PurgesExpiredKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnode.New("m", timeout)
-		for i := range 30_000 {
+		for i := range scaled(30_000) {
 			op := acquire(t, "a", 10*time.Millisecond)
 			op.Keys[0], _ = node.NewKeys("lock", string(rune(i)))
 			op.CounterTTL = 10 * time.Millisecond
 			nodetest.Ask(n, op)
-			if i%1000 == 0 {
+			if i%scaled(1000) == 0 {
 				time.Sleep(20 * time.Millisecond)
 			}
 		}
-		if size := n.Size(); size > 10_000 {
-			t.Errorf("%d keys are kept, all but the last 2,000 have expired", size)
+		if size := n.Size(); size > max(scaled(10_000), 1024) { // smaller stores are not purged
+			t.Errorf("%d keys are kept, all but the last %d have expired", size, scaled(2000))
 		}
 	})
 }

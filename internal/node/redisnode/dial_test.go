@@ -16,13 +16,14 @@ func TestDial_SlowLookupFinishes(t *testing.T) {
 	for _, lookup := range []time.Duration{3 * nodeTimeout, 10 * nodeTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			s := new(pipeServer)
-			n := s.open(t, redis.Options{Addr: "master.test:1", Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if trace := httptrace.ContextClientTrace(ctx); trace != nil {
 					trace.DNSStart(httptrace.DNSStartInfo{})
 					defer trace.DNSDone(httptrace.DNSDoneInfo{})
 				}
 				return s.dial(ctx, network, addr)
-			}})
+			}
+			n := s.open(t, redis.Options{Addr: "master.test:1", Dialer: dial})
 			s.dialDelay.Store(int64(lookup))
 			if lookup > 4*nodeTimeout {
 				if err := verify(n); err == nil || !strings.Contains(err.Error(), "DNS lookup for master.test") {

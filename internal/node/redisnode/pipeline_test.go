@@ -1,10 +1,12 @@
 package redisnode
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -240,4 +242,32 @@ func TestBatch_MalformedReplyGrantsNothing(t *testing.T) {
 			wantVotes(t, sendAll(p, acquireOf("a"), acquireOf("b")), "unexpected reply", "unexpected reply")
 		})
 	}
+}
+
+func TestBatch_ResumesAfterPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, server := newPipeConn(t)
+		defer p.close()
+		var commands atomic.Int32
+		go func() {
+			for in := bufio.NewScanner(server); in.Scan(); {
+				if in.Text() == "evalsha" {
+					commands.Add(1)
+					go func() { _, _ = io.WriteString(server, "-NOPERM\r\n") }()
+				}
+			}
+		}()
+		const single, batched = 2, 3 // commands for two calls; a rejected batch is followed by two resends
+		began := time.Now()
+		for _, step := range []struct {
+			at   time.Duration
+			want int32
+		}{{0, batched}, {batchPause - time.Nanosecond, single}, {batchPause, batched}} {
+			time.Sleep(step.at - time.Since(began))
+			wantVotes(t, sendAll(p, acquireOf("a"), acquireOf("b")), "NOPERM", "NOPERM")
+			if got := commands.Swap(0); got != step.want {
+				t.Errorf("at %v: %d commands, want %d", step.at, got, step.want)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package redisnode_test
 
 import (
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,15 +99,23 @@ func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
 // A plain restart loses only locks that predate the process. If data may have been lost in any other way, the
 // quarantine starts now.
 func TestQuarantine_CountsFromProcessStart(t *testing.T) {
+	primary, err := net.Listen("tcp", "127.0.0.1:0") // never replies, so a replica receives no data
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = primary.Close() })
+	host, port, _ := net.SplitHostPort(primary.Addr().String())
 	record := node.RecordKey("x")
 	earlier := strings.Repeat("e", 40) // the previous run_id
 	for name, tt := range map[string]struct {
 		happened func(db *redis.Client)
 		restart  bool
 	}{
-		"it restarted empty":               {func(*redis.Client) {}, true},
-		"it restarted with its data":       {func(db *redis.Client) { db.Set(t.Context(), record, earlier, 0) }, true},
-		"it was quarantined, and restarts": {func(db *redis.Client) { db.Set(t.Context(), record, earlier+" old 5 60000", 0) }, true},
+		"it restarted empty":         {func(*redis.Client) {}, true},
+		"it restarted with its data": {func(db *redis.Client) { db.Set(t.Context(), record, earlier, 0) }, true},
+		"it was quarantined, and restarts": {func(db *redis.Client) {
+			db.Set(t.Context(), record, earlier+" old 5 60000", 0)
+		}, true},
 		"it was flushed": {func(db *redis.Client) {
 			db.Set(t.Context(), record, earlier, 0)
 			db.FlushAll(t.Context())
@@ -126,7 +135,7 @@ func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 			db.Del(t.Context(), record)
 		}, false},
 		"it was a replica": {func(db *redis.Client) {
-			db.ReplicaOf(t.Context(), "127.0.0.1", "1")
+			db.ReplicaOf(t.Context(), host, port)
 			db.ReplicaOf(t.Context(), "NO", "ONE")
 			db.Set(t.Context(), record, earlier, 0)
 		}, false},

@@ -215,18 +215,21 @@ func TestSubscription_StopInterrupts(t *testing.T) {
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: time.Second})
 	t.Cleanup(func() { _ = user.Close() })
 	open := func(opt redis.Options) servedNode { return serve(t, new(ServerRegistry).Open("", &opt, time.Minute)) }
+	quiet := func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }
+	up := func(e *eventRecorder) { e.wantUp(t) }
+	down := func(e *eventRecorder) { _ = e.wantDown(t) }
 	for name, tt := range map[string]struct {
 		node   servedNode
 		frozen bool
 		until  func(e *eventRecorder)
 	}{
 		"a dial that ignores ctx": {open(redis.Options{Dialer: hang}), false, func(*eventRecorder) { <-dialing }},
-		"a handshake":             {open(redis.Options{Addr: s.Addr}), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
-		"a confirmation":          {open(redis.Options{Addr: startSubscribeServer(t)}), false, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
-		"a user's silence":        {serve(t, Wrap("", user, timeout)), false, func(e *eventRecorder) { e.wantUp(t) }},
-		"silence":                 {open(redis.Options{Addr: s.Addr}), false, func(e *eventRecorder) { e.wantUp(t) }},
-		"a wait":                  {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, func(e *eventRecorder) { _ = e.wantDown(t) }},
-		"a user's handshake":      {serve(t, Wrap("", user, timeout)), true, func(e *eventRecorder) { e.wantQuiet(t, shortTimeout/2) }},
+		"a handshake":             {open(redis.Options{Addr: s.Addr}), true, quiet},
+		"a confirmation":          {open(redis.Options{Addr: startSubscribeServer(t)}), false, quiet},
+		"a user's silence":        {serve(t, Wrap("", user, timeout)), false, up},
+		"silence":                 {open(redis.Options{Addr: s.Addr}), false, up},
+		"a wait":                  {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, down},
+		"a user's handshake":      {serve(t, Wrap("", user, timeout)), true, quiet},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.frozen {

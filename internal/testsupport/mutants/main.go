@@ -25,104 +25,104 @@ type mutant struct {
 	name     string
 	file     string
 	old, new string // old must be in the file exactly once
-	finder   finder
+	detector detector
 }
 
-// finder is what must find a fault: this many schedules of every kind, or a test of a package.
-type finder struct {
-	schedules     int
-	kind          string // of the schedules; "": every kind
-	folder, tests string
+// detector is what must find a fault: this many schedules of every kind, or a test of a package.
+type detector struct {
+	schedules    int
+	kind         string // of the schedules; "": every kind
+	pkg, pattern string
 }
 
-func schedules(n int) finder { return finder{schedules: n} }
+func schedules(n int) detector { return detector{schedules: n} }
 
-func schedulesOf(kind string, n int) finder { return finder{schedules: n, kind: kind} }
+func schedulesOf(kind string, n int) detector { return detector{schedules: n, kind: kind} }
 
-func test(folder, name string) finder { return finder{folder: folder, tests: "^" + name + "$"} }
+func test(pkg, name string) detector { return detector{pkg: pkg, pattern: "^" + name + "$"} }
 
 // String says what the finder is.
-func (f finder) String() string {
-	if f.schedules > 0 {
-		return fmt.Sprintf("%d schedules of %s", f.schedules, cmp.Or(f.kind, "every kind"))
+func (d detector) String() string {
+	if d.schedules > 0 {
+		return fmt.Sprintf("%d schedules of %s", d.schedules, cmp.Or(d.kind, "every kind"))
 	}
-	return f.folder + " " + f.tests
+	return d.pkg + " " + d.pattern
 }
 
 // args returns the arguments for go test.
-func (f finder) args(seed uint64) []string {
-	if f.schedules > 0 {
-		return []string{"./internal/testsupport/simtest", "-run", "^TestSimulation$/" + f.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(f.schedules)}
+func (d detector) args(seed uint64) []string {
+	if d.schedules > 0 {
+		return []string{"./internal/testsupport/simtest", "-run", "^TestSimulation$/" + d.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(d.schedules)}
 	}
-	return []string{f.folder, "-run", f.tests}
+	return []string{d.pkg, "-run", d.pattern}
 }
 
 func main() {
 	only := flag.String("only", "", "try only faults whose name matches this regular expression")
 	seed := flag.Uint64("seed", 1, "the first seed")
 	flag.Parse()
-	wanted, missed := regexp.MustCompile(*only), 0
+	wanted, survivors := regexp.MustCompile(*only), 0
 	for _, m := range mutants {
 		if !wanted.MatchString(m.name) {
 			continue
 		}
-		began := time.Now()
-		found, err := m.hunt(*seed)
+		start := time.Now()
+		found, err := m.run(*seed)
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "%s: %v\n", m.name, err)
 			os.Exit(1)
 		}
 		if found == "" {
-			missed++
-			found = fmt.Sprintf("NOT FOUND by %v", m.finder)
+			survivors++
+			found = fmt.Sprintf("NOT FOUND by %v", m.detector)
 		}
-		fmt.Printf("%-62s %s (%.0f s)\n", m.name, found, time.Since(began).Seconds())
+		fmt.Printf("%-62s %s (%.0f s)\n", m.name, found, time.Since(start).Seconds())
 	}
-	if missed > 0 {
-		fmt.Fprintf(os.Stderr, "%d faults were not found\n", missed)
+	if survivors > 0 {
+		fmt.Fprintf(os.Stderr, "%d faults were not found\n", survivors)
 		os.Exit(1)
 	}
 }
 
 // What the simulation prints for a schedule that fails, and go test for a test.
 var (
-	verdict = regexp.MustCompile(`TestSimulation/(\w+) [^\n]*\n\s+\S+ schedule (\d+): ([^\n]*)`)
-	failure = regexp.MustCompile(`--- FAIL: (\w+)`)
+	scheduleFailure = regexp.MustCompile(`TestSimulation/(\w+) [^\n]*\n\s+\S+ schedule (\d+): ([^\n]*)`)
+	testFailure     = regexp.MustCompile(`--- FAIL: (\w+)`)
 )
 
-// hunt returns what found the fault, or "" if nothing did.
-func (m mutant) hunt(seed uint64) (string, error) {
+// run returns what found the fault, or "" if nothing did.
+func (m mutant) run(seed uint64) (string, error) {
 	dir, err := os.MkdirTemp("", "mutant")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	overlay, err := m.plant(dir)
+	overlay, err := m.writeOverlay(dir)
 	if err != nil {
 		return "", err
 	}
-	out, err := exec.Command("go", append([]string{"test", "-overlay", overlay}, m.finder.args(seed)...)...).CombinedOutput()
+	out, err := exec.Command("go", append([]string{"test", "-overlay", overlay}, m.detector.args(seed)...)...).CombinedOutput()
 	if err == nil {
 		if bytes.Contains(out, []byte("no tests to run")) {
-			return "", fmt.Errorf("there is no %v", m.finder)
+			return "", fmt.Errorf("there is no %v", m.detector)
 		}
 		return "", nil
 	}
-	if v := verdict.FindSubmatch(out); v != nil {
+	if v := scheduleFailure.FindSubmatch(out); v != nil {
 		what := string(v[3])
 		return fmt.Sprintf("%s %s: %s", v[1], v[2], what[:min(len(what), 90)]), nil
 	}
 	if bytes.Contains(out, []byte("did not end")) {
 		return "a schedule that does not end", nil
 	}
-	if f := failure.FindSubmatch(out); f != nil {
+	if f := testFailure.FindSubmatch(out); f != nil {
 		return string(f[1]), nil
 	}
-	return "", fmt.Errorf("%v did not run: %w\n%s", m.finder, err, out)
+	return "", fmt.Errorf("%v did not run: %w\n%s", m.detector, err, out)
 }
 
-// plant writes the file with the fault into dir. It returns the overlay that replaces the real file by it.
-func (m mutant) plant(dir string) (overlay string, err error) {
+// writeOverlay writes the file with the fault into dir. It returns the overlay that replaces the real file by it.
+func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 	source, err := os.ReadFile(m.file)
 	if err != nil {
 		return "", err
@@ -130,17 +130,17 @@ func (m mutant) plant(dir string) (overlay string, err error) {
 	if n := strings.Count(string(source), m.old); n != 1 {
 		return "", fmt.Errorf("%s has this text %d times, not once: write the fault anew in table.go\n%s", m.file, n, m.old)
 	}
-	planted, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
+	mutated, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	path, err := filepath.Abs(m.file)
 	if err != nil {
 		return "", err
 	}
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: planted}})
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: mutated}})
 	if err != nil {
 		return "", err
 	}
 	return overlay, errors.Join(
-		os.WriteFile(planted, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600),
+		os.WriteFile(mutated, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600),
 		os.WriteFile(overlay, replace, 0o600),
 	)
 }

@@ -24,12 +24,12 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 				s.records[i] = Ask(n, check).Restart.Record
 			}
 		}
-		ops := s.batch(p.Now())
+		ops := s.nextBatch(p.Now())
 		for i, va := range send(ops) {
 			general := *ops[i]
 			general.ForceTombstone = true // has no effect without Mark, but is never batched
 			vb := Ask(p.B, &general)
-			if problem := differ(ops[i], va, vb); problem != "" {
+			if problem := diffVotes(ops[i], va, vb); problem != "" {
 				t.Fatalf("seed %d, step %d: %s\n%+v\nbatch: %+v\nalone: %+v", seed, step, problem, *ops[i], va, vb)
 			}
 		}
@@ -37,26 +37,26 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 		if ma, mb := Ask(p.A, check).Restart, Ask(p.B, check).Restart; ma.Remaining != mb.Remaining || ma.Longest != mb.Longest {
 			t.Fatalf("seed %d, step %d: RECORD:last differs\nbatch: %+v\nalone: %+v", seed, step, ma, mb)
 		}
-		compareCalls(t, p, a, b)
+		compareWakeups(t, p, a, b)
 		if s.rng.IntN(4) == 0 {
-			p.Pass(pick(s.rng, s.while(), 2*long))
+			p.Pass(pick(s.rng, s.timeStep(), 2*longTTL))
 		}
 	}
 }
 
-// batch returns acquires and releases of mutexes, most of which can be batched.
-func (s *sequence) batch(now time.Time) []*node.Op {
-	ops := make([]*node.Op, 1+s.rng.IntN(2*names))
+// nextBatch returns acquires and releases of mutexes, most of which can be batched.
+func (s *sequence) nextBatch(now time.Time) []*node.Op {
+	ops := make([]*node.Op, 1+s.rng.IntN(2*numNames))
 	g := pick(s.rng, nil, guard, guard)
 	for i := range ops {
-		name, ttl := s.rng.IntN(names), pick(s.rng, short, long)
+		name, ttl := s.rng.IntN(numNames), pick(s.rng, shortTTL, longTTL)
 		op := &node.Op{
 			Kind: pick(s.rng, node.Acquire, node.Release), Keys: s.keys[name : name+1], Holder: fmt.Sprint("holder-", s.rng.IntN(2)),
-			TTL: ttl, Lifetime: ttl, Floor: s.stamp(now), CounterTTL: pick(s.rng, 0, short, long, long), Guard: g,
+			TTL: ttl, Lifetime: ttl, Floor: s.clientTime(now), CounterTTL: pick(s.rng, 0, shortTTL, longTTL, longTTL), Guard: g,
 		}
 		switch {
 		case op.Kind == node.Release && s.rng.IntN(10) == 0:
-			op.TombstoneTTL, op.ForceTombstone = short, true
+			op.TombstoneTTL, op.ForceTombstone = shortTTL, true
 		case op.Kind == node.Acquire && s.rng.IntN(2) == 0:
 			op.Ticket = &node.Ticket{Waiter: op.Holder, Channel: pick(s.rng, channels[0], channels[0], channels[1]), New: true}
 		}

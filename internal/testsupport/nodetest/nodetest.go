@@ -20,7 +20,7 @@ import (
 
 // Ask puts op to n and waits for the answer.
 func Ask(n node.Node, op *node.Op) node.Vote {
-	w := make(waiter, 1)
+	w := make(voteChan, 1)
 	n.Put(&node.Call{Op: op, To: w})
 	return <-w
 }
@@ -39,9 +39,9 @@ func Serve(tb testing.TB, n node.Node) (end func() error) {
 	return end
 }
 
-type waiter chan node.Vote
+type voteChan chan node.Vote
 
-func (w waiter) Reply(c *node.Call) {
+func (w voteChan) Reply(c *node.Call) {
 	v, _ := c.Vote()
 	w <- v
 }
@@ -61,8 +61,8 @@ type Pair struct {
 
 // The TTLs of the suite.
 const (
-	short = 400 * time.Millisecond
-	long  = 10 * time.Minute
+	shortTTL = 400 * time.Millisecond
+	longTTL  = 10 * time.Minute
 )
 
 // Run puts random operations to both nodes. It compares every answer, and which waiters they wake.
@@ -71,8 +71,8 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 	t.Logf("seed %d", seed)
 	a, b := listen(t, p.A), listen(t, p.B)
 	s := newSequence(seed)
-	p.Forget()                // otherwise a node that has written nothing would tell its age, which differs
-	first := s.check(p.Now()) // like every client
+	p.Forget()                  // otherwise a node that has written nothing would tell its age, which differs
+	first := s.checkOp(p.Now()) // like every client
 	Ask(p.A, first)
 	Ask(p.B, first)
 	compared := map[[2]string]int{}
@@ -85,29 +85,29 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 			p.Evict(s.anyKey())
 			continue
 		case n < 7:
-			compareCalls(t, p, a, b)
-			p.Pass(s.while())
+			compareWakeups(t, p, a, b)
+			p.Pass(s.timeStep())
 			continue
 		}
-		op := s.next(p.Now())
-		va, vb := Ask(p.A, op), Ask(p.B, s.twin(op))
-		if problem := differ(op, va, vb); problem != "" {
+		op := s.nextOp(p.Now())
+		va, vb := Ask(p.A, op), Ask(p.B, s.forNodeB(op))
+		if problem := diffVotes(op, va, vb); problem != "" {
 			t.Fatalf("seed %d, step %d: %s\n%v %v: %+v, ticket %+v\n%v: %+v\n%v: %+v", seed, step, problem, op.Primitive, op.Kind, *op, op.Ticket, p.A, va, p.B, vb)
 		}
-		s.learn(op, va)
+		s.observeVote(op, va)
 		if op.Kind == node.Check {
 			s.records = [2]node.Record{va.Restart.Record, vb.Restart.Record}
 		}
 		compared[[2]string{op.Primitive.String() + " " + op.Kind.String(), va.Verdict.String()}]++
 	}
-	compareCalls(t, p, a, b)
+	compareWakeups(t, p, a, b)
 	if steps >= 20_000 { // enough for everything to happen
-		requireAll(t, compared)
+		requireCoverage(t, compared)
 	}
 }
 
-// requireAll reports what a long run should have seen, but has not.
-func requireAll(t *testing.T, compared map[[2]string]int) {
+// requireCoverage reports what a long run should have seen, but has not.
+func requireCoverage(t *testing.T, compared map[[2]string]int) {
 	t.Helper()
 	for p := node.Mutex; p <= node.Writer; p++ {
 		for k := node.Acquire; k <= node.Inspect; k++ {
@@ -122,22 +122,22 @@ func requireAll(t *testing.T, compared map[[2]string]int) {
 	}
 }
 
-// calls are the messages that came over the channels.
-type calls struct {
-	mu sync.Mutex
-	by map[string][]string // by channel
+// inbox are the messages that came over the channels.
+type inbox struct {
+	mu        sync.Mutex
+	byChannel map[string][]string // by channel
 }
 
 // listen listens to all channels of the suite except the last, and waits until messages come.
-func listen(t *testing.T, n node.Node) *calls {
+func listen(t *testing.T, n node.Node) *inbox {
 	t.Helper()
-	c := &calls{by: map[string][]string{}}
+	c := &inbox{byChannel: map[string][]string{}}
 	for _, channel := range channels[:len(channels)-1] {
 		ready := make(chan error, 1)
 		t.Cleanup(n.Listen(channel, func(message string) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.by[channel] = append(c.by[channel], message)
+			c.byChannel[channel] = append(c.byChannel[channel], message)
 		}, func(err error) {
 			select {
 			case ready <- err:
@@ -152,19 +152,19 @@ func listen(t *testing.T, n node.Node) *calls {
 }
 
 // drop removes the messages that were compared, but none that came later.
-func (c *calls) drop(compared map[string][]string) {
+func (c *inbox) drop(compared map[string][]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for channel, messages := range compared {
-		c.by[channel] = c.by[channel][len(messages):]
+		c.byChannel[channel] = c.byChannel[channel][len(messages):]
 	}
 }
 
-func (c *calls) all() map[string][]string {
+func (c *inbox) snapshot() map[string][]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := map[string][]string{}
-	for channel, messages := range c.by {
+	for channel, messages := range c.byChannel {
 		if len(messages) > 0 {
 			all[channel] = slices.Clone(messages)
 		}
@@ -172,22 +172,22 @@ func (c *calls) all() map[string][]string {
 	return all
 }
 
-// compareCalls waits until both nodes have woken the same waiters. If this does not happen, it fails.
-func compareCalls(t *testing.T, p Pair, a, b *calls) {
+// compareWakeups waits until both nodes have woken the same waiters. If this does not happen, it fails.
+func compareWakeups(t *testing.T, p Pair, a, b *inbox) {
 	t.Helper()
 	for range 500 {
-		if heard := a.all(); maps.EqualFunc(heard, b.all(), slices.Equal) {
+		if heard := a.snapshot(); maps.EqualFunc(heard, b.snapshot(), slices.Equal) {
 			a.drop(heard)
 			b.drop(heard)
 			return
 		}
 		p.Pass(2 * time.Millisecond)
 	}
-	t.Fatalf("the calls differ\n%v: %q\n%v: %q", p.A, a.all(), p.B, b.all())
+	t.Fatalf("the calls differ\n%v: %q\n%v: %q", p.A, a.snapshot(), p.B, b.snapshot())
 }
 
-// differ returns how two answers differ.
-func differ(op *node.Op, a, b node.Vote) string {
+// diffVotes returns how two answers diffVotes.
+func diffVotes(op *node.Op, a, b node.Vote) string {
 	switch {
 	case (a.Err != nil || b.Err != nil) && a.Reason == 0:
 		return "an error"
@@ -204,7 +204,7 @@ func differ(op *node.Op, a, b node.Vote) string {
 	case a.Ticket != b.Ticket || a.Position != b.Position || a.Free != b.Free:
 		return "the tickets differ"
 	case op.Kind == node.Check:
-		return differInMemory(*a.Restart, *b.Restart)
+		return diffRestartStates(*a.Restart, *b.Restart)
 	case !reflect.DeepEqual(a.View, b.View):
 		return fmt.Sprintf("the views differ: %+v and %+v", a.View, b.View)
 	case op.Kind == node.Inspect && a.View == nil:
@@ -215,8 +215,8 @@ func differ(op *node.Op, a, b node.Vote) string {
 	return ""
 }
 
-// differInMemory returns how two masters' memories differ, apart from their ids.
-func differInMemory(a, b node.RestartState) string {
+// diffRestartStates returns how two masters' memories differ, apart from their ids.
+func diffRestartStates(a, b node.RestartState) string {
 	_, recordA, _ := strings.Cut(string(a.Record), " ")
 	_, recordB, _ := strings.Cut(string(b.Record), " ")
 	if recordA != recordB || a.Age != b.Age || a.Remaining != b.Remaining || a.Behind != b.Behind {

@@ -12,21 +12,21 @@ import (
 var channels = [...]string{"nodetest:1", "nodetest:2", "nodetest:nobody"}
 
 // guard is that of a client that has never met a master.
-var guard = node.NewRestartGuard("conformance", short)
+var guard = node.NewRestartGuard("conformance", shortTTL)
 
 const (
-	names   = 3
-	waiters = 5
-	permits = 3
+	numNames   = 3
+	numWaiters = 5
+	maxPermits = 3
 )
 
 // sequence makes operations of a few holders and waiters on a few names, so that they often meet.
 type sequence struct {
 	rng     *rand.Rand
-	keys    [names]node.Keys
-	token   int64          // the highest number seen
-	numbers [waiters]int64 // of the waiters' tickets, as a node last told them
-	records [2]node.Record // of the two nodes, as last seen
+	keys    [numNames]node.Keys
+	token   int64             // the highest number seen
+	numbers [numWaiters]int64 // of the waiters' tickets, as a node last told them
+	records [2]node.Record    // of the two nodes, as last seen
 }
 
 func newSequence(seed uint64) *sequence {
@@ -41,20 +41,20 @@ func newSequence(seed uint64) *sequence {
 	return s
 }
 
-func (s *sequence) next(now time.Time) *node.Op {
+func (s *sequence) nextOp(now time.Time) *node.Op {
 	if s.rng.IntN(12) == 0 {
-		return s.check(now)
+		return s.checkOp(now)
 	}
 	op := &node.Op{
 		Kind:       node.Kind(1 + s.rng.IntN(int(node.Dequeue))),
 		Primitive:  node.Primitive(s.rng.IntN(int(node.Writer) + 1)),
 		Holder:     fmt.Sprintf("holder-%d", s.rng.IntN(4)),
-		TTL:        pick(s.rng, short, long),
-		Floor:      s.stamp(now),
+		TTL:        pick(s.rng, shortTTL, longTTL),
+		Floor:      s.clientTime(now),
 		Token:      s.token + pick[int64](s.rng, -1_000_000, 1_000_000, 5_000_000),
-		CounterTTL: pick(s.rng, 0, short, long, long),
+		CounterTTL: pick(s.rng, 0, shortTTL, longTTL, longTTL),
 		Guard:      pick(s.rng, nil, nil, guard),
-		Lifetime:   pick(s.rng, short, long),
+		Lifetime:   pick(s.rng, shortTTL, longTTL),
 	}
 	switch {
 	case s.rng.IntN(3) == 0:
@@ -62,9 +62,9 @@ func (s *sequence) next(now time.Time) *node.Op {
 	case s.rng.IntN(10) == 0:
 		op.Kind = node.Inspect
 	}
-	op.Keys = s.names(op.Primitive)
+	op.Keys = s.lockKeys(op.Primitive)
 	if op.Primitive == node.Semaphore {
-		op.Permits = 1 + s.rng.IntN(permits)
+		op.Permits = 1 + s.rng.IntN(maxPermits)
 		op.Slot = s.rng.IntN(op.Permits)
 		if op.Kind == node.Acquire {
 			op.Exact = s.rng.IntN(3) == 0
@@ -87,24 +87,24 @@ func (s *sequence) next(now time.Time) *node.Op {
 			op.Tickets = append(op.Tickets, t)
 		}
 	case node.Release:
-		s.release(op, now)
+		s.fillRelease(op, now)
 	default:
 	}
 	return op
 }
 
-// check asks for the nodes' records, and may tell the nodes when they vote.
-func (s *sequence) check(now time.Time) *node.Op {
-	return &node.Op{Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, short), Floor: s.stamp(now), RestartQuarantine: s.rng.IntN(4) == 0}
+// checkOp asks for the nodes' records, and may tell the nodes when they vote.
+func (s *sequence) checkOp(now time.Time) *node.Op {
+	return &node.Op{Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL), Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0}
 }
 
-// stamp is the time on a client's clock, which may differ from the nodes' clocks.
-func (s *sequence) stamp(now time.Time) int64 {
+// clientTime is the time on a client's clock, which may differ from the nodes' clocks.
+func (s *sequence) clientTime(now time.Time) int64 {
 	return now.UnixMicro() + pick[int64](s.rng, 0, 0, 500_000, -500_000, 3_600_000_000, -3_600_000_000)
 }
 
-// twin returns the operation for the second node. It is the same, but with the record that was seen there.
-func (s *sequence) twin(op *node.Op) *node.Op {
+// forNodeB returns the operation for the second node. It is the same, but with the record that was seen there.
+func (s *sequence) forNodeB(op *node.Op) *node.Op {
 	if op.Expected == "" {
 		return op
 	}
@@ -113,9 +113,9 @@ func (s *sequence) twin(op *node.Op) *node.Op {
 	return &twin
 }
 
-// release completes a release, of a lease or of a lost attempt.
-func (s *sequence) release(op *node.Op, now time.Time) {
-	op.TombstoneTTL = pick(s.rng, 0, 0, short, long)
+// fillRelease completes a fillRelease, of a lease or of a lost attempt.
+func (s *sequence) fillRelease(op *node.Op, now time.Time) {
+	op.TombstoneTTL = pick(s.rng, 0, 0, shortTTL, longTTL)
 	op.ForceTombstone = s.rng.IntN(2) == 0
 	if op.Primitive == node.Semaphore && s.rng.IntN(3) == 0 {
 		op.Slot = -1
@@ -128,14 +128,14 @@ func (s *sequence) release(op *node.Op, now time.Time) {
 			op.Ticket.New = false
 		}
 	case op.Primitive == node.Mutex:
-		op.MinHold = pick(s.rng, 0, 0, 0, short, long)
+		op.MinHold = pick(s.rng, 0, 0, 0, shortTTL, longTTL)
 	}
 }
 
 // ticket returns the ticket of one of a few waiters. Each waiter is always fair or never, and always uses the same
 // channel.
 func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
-	i := s.rng.IntN(waiters)
+	i := s.rng.IntN(numWaiters)
 	t := &node.Ticket{
 		Waiter:  fmt.Sprintf("waiter-%d", i),
 		Channel: channels[i%len(channels)],
@@ -147,17 +147,17 @@ func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 	return t
 }
 
-// while returns how much time passes. Often a hold, a ticket or a reservation ends just then, or a microsecond earlier
+// timeStep returns how much time passes. Often a hold, a ticket or a reservation ends just then, or a microsecond earlier
 // or later.
-func (s *sequence) while() time.Duration {
-	d := pick(s.rng, node.ReservationTTL, short, node.TicketTTL, node.TicketTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
+func (s *sequence) timeStep() time.Duration {
+	d := pick(s.rng, node.ReservationTTL, shortTTL, node.TicketTTL, node.TicketTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
 	return d.Truncate(time.Microsecond) + time.Duration(s.rng.IntN(3)-1)*pick(s.rng, time.Microsecond, time.Millisecond)
 }
 
-// names returns one of the names. For a mutex, it may also be a group of two names, or of all.
-func (s *sequence) names(p node.Primitive) (keys []node.Keys) {
+// lockKeys returns one of the lockKeys. For a mutex, it may also be a group of two lockKeys, or of all.
+func (s *sequence) lockKeys(p node.Primitive) (keys []node.Keys) {
 	if p != node.Mutex {
-		return []node.Keys{s.keys[s.rng.IntN(names)].For(p)}
+		return []node.Keys{s.keys[s.rng.IntN(numNames)].For(p)}
 	}
 	for len(keys) == 0 {
 		for i := range s.keys {
@@ -171,7 +171,7 @@ func (s *sequence) names(p node.Primitive) (keys []node.Keys) {
 
 // anyKey returns a key of any kind, of one of the names.
 func (s *sequence) anyKey() string {
-	k := s.keys[s.rng.IntN(names)].For(node.Primitive(s.rng.IntN(int(node.Writer) + 1)))
+	k := s.keys[s.rng.IntN(numNames)].For(node.Primitive(s.rng.IntN(int(node.Writer) + 1)))
 	for {
 		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Horizon, k.Queue, k.Waiters, k.Reservation, k.Slots, k.Expiries, k.Readers, k.Writer, k.Issued); key != "" {
 			return key
@@ -179,9 +179,9 @@ func (s *sequence) anyKey() string {
 	}
 }
 
-// learn remembers the tickets' numbers, and keeps the tokens near the counters. They stay a second away from them, as
+// observeVote remembers the tickets' numbers, and keeps the tokens near the counters. They stay a second away from them, as
 // two nodes do not read their clocks at the same microsecond. Table tests the exact edge.
-func (s *sequence) learn(op *node.Op, v node.Vote) {
+func (s *sequence) observeVote(op *node.Op, v node.Vote) {
 	s.token = max(s.token, v.Number)
 	if v.Ticket > 0 {
 		var i int

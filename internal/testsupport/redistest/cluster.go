@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-const slots = 16384
+const clusterSlots = 16384
 
 // StartCluster starts n masters of one Redis Cluster, which share its slots evenly, and returns a client for it too.
 // The masters never take each other for dead. They end with the test.
@@ -19,7 +19,7 @@ func StartCluster(tb testing.TB, n int, args ...string) ([]*Server, *redis.Clust
 	ctx := context.Background()
 	for i, s := range servers {
 		host, port, _ := net.SplitHostPort(s.Addr)
-		if err := s.DB.ClusterAddSlotsRange(ctx, i*slots/n, (i+1)*slots/n-1).Err(); err != nil {
+		if err := s.DB.ClusterAddSlotsRange(ctx, i*clusterSlots/n, (i+1)*clusterSlots/n-1).Err(); err != nil {
 			tb.Fatal(err)
 		}
 		if err := servers[0].DB.ClusterMeet(ctx, host, port).Err(); i > 0 && err != nil {

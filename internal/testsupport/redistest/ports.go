@@ -30,14 +30,14 @@ func FreePort(tb testing.TB) string {
 	ports.mu.Lock()
 	defer ports.mu.Unlock()
 	for port := firstPort; ports.block == nil && port < lastPort; port += blockSize {
-		ports.block, ports.first = listen(port), port
+		ports.block, ports.first = tryListen(port), port
 	}
 	if ports.block == nil {
 		tb.Fatal("all blocks of ports are taken: wait until other tests have ended")
 	}
 	for range blockSize {
 		ports.next = ports.next%(blockSize-1) + 1
-		if l := listen(ports.first + ports.next); l != nil {
+		if l := tryListen(ports.first + ports.next); l != nil {
 			_ = l.Close()
 			return strconv.Itoa(ports.first + ports.next)
 		}
@@ -46,8 +46,8 @@ func FreePort(tb testing.TB) string {
 	return ""
 }
 
-// listen returns nil if the port is taken.
-func listen(port int) net.Listener {
+// tryListen returns nil if the port is taken.
+func tryListen(port int) net.Listener {
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
 	if err != nil {
 		return nil

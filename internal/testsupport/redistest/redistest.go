@@ -49,10 +49,10 @@ type Server struct {
 	Addr string
 	DB   *redis.Client // for the test itself
 
-	tb   testing.TB
-	argv []string // in front of the server's own arguments, such as ip netns exec
-	args []string
-	cmd  *exec.Cmd
+	tb      testing.TB
+	wrapper []string // in front of the server's own arguments, such as ip netns exec
+	args    []string
+	cmd     *exec.Cmd
 
 	frozen atomic.Bool
 }
@@ -73,10 +73,10 @@ func Start(tb testing.TB, n int, args ...string) []*Server {
 }
 
 // StartAt starts one server at an address. If by is given, this command starts it. StartAt does not wait.
-func StartAt(tb testing.TB, addr string, by []string, args ...string) *Server {
+func StartAt(tb testing.TB, addr string, wrapper []string, args ...string) *Server {
 	tb.Helper()
 	s := newServer(tb, addr)
-	s.argv, s.args = by, args
+	s.wrapper, s.args = wrapper, args
 	s.Restart()
 	return s
 }
@@ -97,8 +97,8 @@ func newServer(tb testing.TB, addr string) *Server {
 func (s *Server) Restart() {
 	s.tb.Helper()
 	host, port, _ := net.SplitHostPort(s.Addr)
-	args := append([]string{"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir()}, known(s.args)...)
-	args = slices.Concat(s.argv, args)
+	args := append([]string{"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir()}, supportedArgs(s.args)...)
+	args = slices.Concat(s.wrapper, args)
 	s.cmd = exec.Command(args[0], args[1:]...)
 	if err := s.cmd.Start(); err != nil {
 		s.tb.Fatal(err)
@@ -173,15 +173,15 @@ func Socket(tb testing.TB) string {
 	return filepath.Join(dir, "s")
 }
 
-// patience is how long a test waits for something that must happen. It is long, as a machine may be slow.
-const patience = 30 * time.Second
+// waitTimeout is how long a test waits for something that must happen. It is long, as a machine may be slow.
+const waitTimeout = 30 * time.Second
 
 // Eventually waits until ok is true.
 func Eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			tb.Fatalf("waited for %v, but this did not happen: %s", patience, what)
+			tb.Fatalf("waited for %v, but this did not happen: %s", waitTimeout, what)
 		}
 	}
 }

@@ -13,9 +13,9 @@ var version = sync.OnceValue(func() string {
 	return string(out)
 })
 
-// known removes arguments that an old server does not know, and does not need. Redis 6.0 has no rights on channels, and
+// supportedArgs removes arguments that an old server does not know, and does not need. Redis 6.0 has no rights on channels, and
 // before 7.0 nothing had to be enabled.
-func known(args []string) []string {
+func supportedArgs(args []string) []string {
 	return slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return strings.Contains(version(), " v=6.0.") && (arg == "allchannels" || strings.HasPrefix(arg, "&")) ||
 			strings.Contains(version(), " v=6.") && strings.HasPrefix(arg, "--enable-")
@@ -31,7 +31,7 @@ func (s *Server) ACL(tb testing.TB, rule string) {
 		tb.Skip("Redis 6.0 has no rights on channels")
 	}
 	args := []any{"ACL", "SETUSER"}
-	for _, word := range known(words) {
+	for _, word := range supportedArgs(words) {
 		args = append(args, word)
 	}
 	if err := s.DB.Do(tb.Context(), args...).Err(); err != nil {

@@ -10,24 +10,24 @@ import (
 
 // This file detects where a schedule breaks an assumption of docs/guarantees.md. The checks exempt only what is affected.
 
-// resolved marks the leases that are unprotected now that a client has resolved a quarantine. The caller holds mu.
-func (h *History) resolved(l *link, seen node.Record, m *node.RestartState) {
+// markUnprotected marks the leases that are unprotected now that a client has markUnprotected a quarantine. The caller holds mu.
+func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartState) {
 	_, waited := seen.Quarantine()
-	for _, s := range h.stays {
-		if !h.forgot(l.node, s.called) {
+	for _, a := range h.acquisitions {
+		if !h.wipedSince(l.node, a.called) {
 			continue
 		}
 		// Assumption "Memory": masters that have lost everything look new to a new client.
-		if seen.IsNew() && m.Record.Votes() && h.emptied(s.called) >= h.plan.quorumOf(s.client) {
-			s.unprotected, s.erased = true, true
+		if seen.IsNew() && m.Record.Votes() && h.countEmptied(a.called) >= h.plan.quorumOf(a.client) {
+			a.unprotected, a.erased = true, true
 		}
 		// Assumption "No clock jumps": after one, a client whose clock is ahead overestimates the quarantine's age.
-		if h.overestimates(l) && m.Age > waited && !h.hasWitness(s, l.client) {
-			s.unprotected, s.erased = true, true
+		if h.overestimates(l) && m.Age > waited && !h.hasWitness(a, l.client) {
+			a.unprotected, a.erased = true, true
 		}
 		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
-		if m.Age > waited && s.longest > waited && !h.hasWitness(s, l.client) {
-			s.unprotected = true
+		if m.Age > waited && a.longestTTL > waited && !h.hasWitness(a, l.client) {
+			a.unprotected = true
 		}
 	}
 }
@@ -36,11 +36,11 @@ func (h *History) resolved(l *link, seen node.Record, m *node.RestartState) {
 func (h *History) overestimates(l *link) bool {
 	p := h.plan
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Node == l.node && f.Behind > 0 && f.At < h.now() }) &&
-		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Ahead < p.Clients[l.client].Ahead })
+		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Offset < p.Clients[l.client].Offset })
 }
 
-// emptied returns how many masters have lost all their data since then. The caller holds mu.
-func (h *History) emptied(since time.Duration) int {
+// countEmptied returns how many masters have lost all their data since then. The caller holds mu.
+func (h *History) countEmptied(since time.Duration) int {
 	masters := map[int]bool{}
 	for _, f := range h.plan.Faults {
 		if f.Kind == Wipe && !f.Partial && since <= f.At && f.At <= h.now() {
@@ -51,15 +51,15 @@ func (h *History) emptied(since time.Duration) int {
 }
 
 // hasWitness reports whether a master certainly knows the lease and replies to the client. The caller holds mu.
-func (h *History) hasWitness(s *stay, client int) bool {
-	if s.lease == nil || h.plan.Loss > 0 {
+func (h *History) hasWitness(a *acquisition, client int) bool {
+	if a.lease == nil || h.plan.Loss > 0 {
 		return false
 	}
 	for i := range h.plan.nodesOf(client) {
 		faulty := slices.ContainsFunc(h.plan.Faults, func(f Fault) bool {
-			return f.At <= h.now() && (f.hits(max(f.At, s.called), client, i) || f.Kind < Pause && f.hits(max(f.At, s.called), s.client, i))
+			return f.At <= h.now() && (f.affects(max(f.At, a.called), client, i) || f.Kind < Pause && f.affects(max(f.At, a.called), a.client, i))
 		})
-		if !faulty && h.net.stands(i, s.lock, s.lease.Holder()) {
+		if !faulty && h.net.hasLease(i, a.lock, a.lease.Holder()) {
 			return true
 		}
 	}
@@ -68,15 +68,15 @@ func (h *History) hasWitness(s *stay, client int) bool {
 
 // tokenMayFall reports whether the token of o may be lost, and the clocks differ by more than its age: the assumption
 // "Token clocks". The caller holds mu.
-func (h *History) tokenMayFall(o *stay) bool {
+func (h *History) tokenMayFall(o *acquisition) bool {
 	p := h.plan
-	expired := p.Idle > 0 && h.now()-o.called > p.Idle
+	expired := p.FenceIdleTTL > 0 && h.now()-o.called > p.FenceIdleTTL
 	if !expired && !slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.at >= o.called }) {
 		return false
 	}
 	var skew time.Duration
-	if len(p.Ahead) > 0 {
-		skew = slices.Max(p.Ahead) - slices.Min(p.Ahead)
+	if len(p.Offsets) > 0 {
+		skew = slices.Max(p.Offsets) - slices.Min(p.Offsets)
 	}
 	if skew == 0 && p.Guard && !expired && !o.erased {
 		return false // the quarantine covers the clocks of clients
@@ -88,11 +88,11 @@ func (h *History) tokenMayFall(o *stay) bool {
 }
 
 func (p *Plan) hasSkew() bool {
-	return len(p.Ahead) > 0 || slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Ahead != 0 })
+	return len(p.Offsets) > 0 || slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Offset != 0 })
 }
 
 func (p *Plan) changesMembership() bool {
-	return slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Fewer })
+	return slices.ContainsFunc(p.Clients, func(c Client) bool { return c.OmitsLastNode })
 }
 
 // disturbsDeployment reports whether the assumption "First deployment" may be broken by this time, so that new masters
@@ -100,11 +100,11 @@ func (p *Plan) changesMembership() bool {
 func (p *Plan) disturbsDeployment(at time.Duration) bool {
 	return p.Loss > 0 || p.changesMembership() || p.hasSkew() ||
 		slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.At <= at }) ||
-		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Closes > 0 && c.Closes <= at })
+		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.CloseAt > 0 && c.CloseAt <= at })
 }
 
-// copied records which holders a master has copies of. The caller holds mu.
-func (h *History) copied(master int, page *node.Page) {
+// recordCopies records which holders a master has copies of. The caller holds mu.
+func (h *History) recordCopies(master int, page *node.Page) {
 	for _, e := range page.Entries {
 		_, holder, _ := strings.Cut(e.Hold, " ")
 		h.copies[placement{master, holder}] = true
@@ -120,10 +120,10 @@ type placement struct {
 // isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed a
 // master: the assumption "Releases arrive". The caller holds mu.
 func (h *History) isStaleCopy(master int, v node.Vote) bool {
-	s := h.byHolder[v.Holder]
-	if s == nil || !h.copies[placement{master, v.Holder}] || s.holds() && s.lease.Holder() == v.Holder {
+	a := h.byHolder[v.Holder]
+	if a == nil || !h.copies[placement{master, v.Holder}] || a.isHeld() && a.lease.Holder() == v.Holder {
 		return false
 	}
 	_, missed := h.missedRelease.Load(v.Holder)
-	return missed || h.plan.Clients[s.client].Fewer
+	return missed || h.plan.Clients[a.client].OmitsLastNode
 }

@@ -11,60 +11,60 @@ import (
 
 // caller is one goroutine of a client.
 type caller struct {
-	*world
+	*simulation
 	client     *redlock.Client
 	id, number int
 }
 
-func (c *caller) run(visits Caller) {
-	for i := range visits {
-		if !c.pause(context.Background(), visits[i].After) {
+func (c *caller) run(tasks Caller) {
+	for i := range tasks {
+		if !c.sleep(context.Background(), tasks[i].After) {
 			return
 		}
-		if !c.visit(&visits[i]) {
+		if !c.runTask(&tasks[i]) {
 			return
 		}
 	}
 }
 
-// pause waits for d, or until ctx ends. If the client is paused then, it waits until the client runs again. It returns
+// sleep waits for d, or until ctx ends. If the client is paused then, it waits until the client runs again. It returns
 // false if the client was killed.
-func (c *caller) pause(ctx context.Context, d time.Duration) bool {
+func (c *caller) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 	case <-time.After(max(1, d)):
 	}
-	if end := c.plan.ends(c.now(), c.id, -1, Pause); end > 0 {
+	if end := c.plan.faultEnd(c.now(), c.id, -1, Pause); end > 0 {
 		time.Sleep(end - c.now() + time.Duration(1+mix(c.plan.Seed, uint64(c.id), uint64(c.number))%1e6))
 	}
-	return c.plan.ends(c.now(), c.id, -1, Kill) == 0
+	return c.plan.faultEnd(c.now(), c.id, -1, Kill) == 0
 }
 
-// visit acquires a lock, holds it and releases it. It returns false if the client was killed or closed.
-func (c *caller) visit(v *Visit) bool {
-	s := c.call(v, c.id, c.number)
-	c.say(s, "wants %v", v)
-	lock, rw := c.handle(v)
-	if v.Do {
-		return c.do(s, v, lock, rw)
+// runTask acquires a lock, holds it and releases it. It returns false if the client was killed or closed.
+func (c *caller) runTask(task *Task) bool {
+	a := c.recordCall(task, c.id, c.number)
+	c.logf(a, "wants %v", task)
+	lock, rw := c.locker(task)
+	if task.Do {
+		return c.runWithDo(a, task, lock, rw)
 	}
-	lease, err := acquire(lock, v.Wait)
+	lease, err := acquire(lock, task.Wait)
 	if err != nil {
-		return c.refused(s, err)
+		return c.onRefused(a, err)
 	}
-	if !c.hold(s, v, lease, rw) {
+	if !c.hold(a, task, lease, rw) {
 		return false
 	}
-	if v.Detach {
-		c.detach(s, v)
+	if task.Detach {
+		c.detach(a, task)
 		return true
 	}
-	if v.Forget {
+	if task.Abandon {
 		lease.StopAutoExtend()
 		return true
 	}
-	c.end(s)
-	c.released(s, lease.Release(context.Background()))
+	c.recordEnd(a)
+	c.onReleased(a, lease.Release(context.Background()))
 	return true
 }
 
@@ -77,60 +77,60 @@ func acquire(lock redlock.Locker, wait time.Duration) (*redlock.Lease, error) {
 	return lock.Acquire(ctx)
 }
 
-// do is a visit with Do or TryDo.
-func (c *caller) do(s *stay, v *Visit, lock redlock.Locker, rw *redlock.RWMutex) bool {
+// runWithDo is a visit with Do or TryDo.
+func (c *caller) runWithDo(a *acquisition, task *Task, lock redlock.Locker, rw *redlock.RWMutex) bool {
 	ran, alive := false, true
 	work := func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
-		ran, alive = true, c.hold(s, v, lease, rw)
-		c.end(s)
+		ran, alive = true, c.hold(a, task, lease, rw)
+		c.recordEnd(a)
 		return nil
 	}
 	var err error
-	if v.Wait > 0 {
+	if task.Wait > 0 {
 		err = redlock.Do(context.Background(), lock, work)
 	} else if _, err = redlock.TryDo(context.Background(), lock, work); err == nil && !ran {
 		err = redlock.ErrNotAcquired
 	}
 	if !ran {
-		return c.refused(s, err)
+		return c.onRefused(a, err)
 	}
-	c.released(s, err)
+	c.onReleased(a, err)
 	return alive
 }
 
-// refused notes that the caller did not get the lock. It returns false if the client is closed.
-func (c *caller) refused(s *stay, err error) bool {
-	c.say(s, "does not get %v: %v", s.lock, err)
-	c.refuse(s, err)
+// onRefused notes that the caller did not get the lock. It returns false if the client is closed.
+func (c *caller) onRefused(a *acquisition, err error) bool {
+	c.logf(a, "does not get %v: %v", a.lock, err)
+	c.recordRefusal(a, err)
 	return !errors.Is(err, redlock.ErrClosed)
 }
 
-func (c *caller) released(s *stay, err error) {
-	c.say(s, "released %v: %v", s.lock, err)
-	c.release(s, err)
+func (c *caller) onReleased(a *acquisition, err error) {
+	c.logf(a, "released %v: %v", a.lock, err)
+	c.recordRelease(a, err)
 }
 
 // hold does everything that the visit does with its lease. It returns false if the client was killed.
-func (c *caller) hold(s *stay, v *Visit, lease *redlock.Lease, rw *redlock.RWMutex) bool {
-	c.say(s, "has %v for %v, token %d", v.Lock, lease.Validity(), int64(lease.Token())-c.start.UnixMicro())
-	c.grant(s, lease)
-	context.AfterFunc(lease.Context(), func() { c.over(s) })
-	for _, a := range v.Acts {
-		if !c.act(s, a, rw) {
+func (c *caller) hold(a *acquisition, task *Task, lease *redlock.Lease, rw *redlock.RWMutex) bool {
+	c.logf(a, "has %v for %v, token %d", task.Lock, lease.Validity(), int64(lease.Token())-c.start.UnixMicro())
+	c.recordGrant(a, lease)
+	context.AfterFunc(lease.Context(), func() { c.onLeaseEnd(a) })
+	for _, action := range task.Actions {
+		if !c.runAction(a, action, rw) {
 			return false
 		}
 	}
-	if v.Force {
-		c.force(s)
-		c.say(s, "released %v by force: %v", s.lock, c.forceRelease(v, lease.Holder()))
+	if task.Force {
+		c.recordForceRelease(a)
+		c.logf(a, "released %v by force: %v", a.lock, c.forceRelease(task, lease.Holder()))
 	}
 	return true
 }
 
-func (c *caller) forceRelease(v *Visit, holder string) error {
-	ctx, ttl := context.Background(), redlock.WithTTL(v.TTL) // of the tombstone
-	switch l := v.Lock; l.Kind {
+func (c *caller) forceRelease(task *Task, holder string) error {
+	ctx, ttl := context.Background(), redlock.WithTTL(task.TTL) // of the tombstone
+	switch l := task.Lock; l.Kind {
 	case node.Mutex:
 		return c.client.Group(l.Names, ttl).ForceRelease(ctx, holder)
 	case node.Semaphore:
@@ -140,97 +140,97 @@ func (c *caller) forceRelease(v *Visit, holder string) error {
 	}
 }
 
-func (v *Visit) options() []redlock.Option {
-	opts := []redlock.Option{redlock.WithTTL(v.TTL), redlock.WithAutoExtend(v.Extend), redlock.WithFair(v.Lock.Fair)}
-	if v.Least > 0 {
-		opts = append(opts, redlock.WithMinHold(v.Least))
+func (task *Task) options() []redlock.Option {
+	opts := []redlock.Option{redlock.WithTTL(task.TTL), redlock.WithAutoExtend(task.Extend), redlock.WithFair(task.Lock.Fair)}
+	if task.MinHold > 0 {
+		opts = append(opts, redlock.WithMinHold(task.MinHold))
 	}
-	if v.Most > 0 {
-		opts = append(opts, redlock.WithMaxHold(v.Most))
+	if task.MaxHold > 0 {
+		opts = append(opts, redlock.WithMaxHold(task.MaxHold))
 	}
-	if v.Tries > 0 {
-		opts = append(opts, redlock.WithRetry(redlock.RetryPolicy{Attempts: v.Tries}))
+	if task.Tries > 0 {
+		opts = append(opts, redlock.WithRetry(redlock.RetryPolicy{Attempts: task.Tries}))
 	}
-	if v.Do && v.Wait > 0 {
-		opts = append(opts, redlock.WithWait(v.Wait))
+	if task.Do && task.Wait > 0 {
+		opts = append(opts, redlock.WithWait(task.Wait))
 	}
 	return opts
 }
 
-// handle returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade
+// locker returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade
 // needs.
-func (c *caller) handle(v *Visit) (redlock.Locker, *redlock.RWMutex) {
-	opts := v.options()
-	name := v.Lock.Names[0]
+func (c *caller) locker(task *Task) (redlock.Locker, *redlock.RWMutex) {
+	opts := task.options()
+	name := task.Lock.Names[0]
 	rw := c.client.RWMutex(name, opts...)
 	switch {
-	case v.Lock.Kind == node.Semaphore:
-		return c.client.Semaphore(name, v.Lock.Permits, opts...), nil
-	case v.Lock.Kind == node.Reader:
+	case task.Lock.Kind == node.Semaphore:
+		return c.client.Semaphore(name, task.Lock.Permits, opts...), nil
+	case task.Lock.Kind == node.Reader:
 		reader := rw.Reader()
 		return reader, rw
-	case v.Lock.Kind == node.Writer:
+	case task.Lock.Kind == node.Writer:
 		writer := rw.Writer()
 		return writer, rw
-	case len(v.Lock.Names) > 1:
-		return c.client.Group(v.Lock.Names, opts...), nil
+	case len(task.Lock.Names) > 1:
+		return c.client.Group(task.Lock.Names, opts...), nil
 	default:
 		return c.client.Mutex(name, opts...), nil
 	}
 }
 
-// over is called when a lease has ended.
-func (c *caller) over(s *stay) {
-	cause := context.Cause(s.lease.Context())
+// onLeaseEnd is called when a lease has ended.
+func (c *caller) onLeaseEnd(a *acquisition) {
+	cause := context.Cause(a.lease.Context())
 	if !errors.Is(cause, redlock.ErrReleased) {
-		c.lost(s, cause)
+		c.recordLoss(a, cause)
 	}
 }
 
-// act does something with a lease. It returns false if the client was killed.
-func (c *caller) act(s *stay, a Act, rw *redlock.RWMutex) bool {
-	if a.Verb != Use && !c.pause(s.lease.Context(), a.After) {
+// runAction does something with a lease. It returns false if the client was killed.
+func (c *caller) runAction(a *acquisition, action Action, rw *redlock.RWMutex) bool {
+	if action.Kind != Use && !c.sleep(a.lease.Context(), action.After) {
 		return false
 	}
 	ctx := context.Background()
-	switch a.Verb {
+	switch action.Kind {
 	case Use:
-		return c.use(s, a.After)
+		return c.useStore(a, action.After)
 	case Extend:
-		c.say(s, "extends %v by %v", s.lock, a.TTL)
-		err := s.lease.Extend(ctx, a.TTL)
-		c.say(s, "extended %v, for %v: %v", s.lock, s.lease.Validity(), err)
+		c.logf(a, "extends %v by %v", a.lock, action.TTL)
+		err := a.lease.Extend(ctx, action.TTL)
+		c.logf(a, "extended %v, for %v: %v", a.lock, a.lease.Validity(), err)
 		if err == nil {
-			c.extended(s)
+			c.recordExtension(a)
 		}
 	case Verify:
-		c.say(s, "verified %v: %v", s.lock, s.lease.Verify(ctx))
+		c.logf(a, "verified %v: %v", a.lock, a.lease.Verify(ctx))
 	case Downgrade:
-		if s.lock.Kind == node.Writer {
-			c.say(s, "downgrades %v", s.lock)
-			c.reads(s)
-			c.say(s, "downgraded to %v: %v", s.lock, rw.Downgrade(ctx, s.lease))
+		if a.lock.Kind == node.Writer {
+			c.logf(a, "downgrades %v", a.lock)
+			c.recordDowngrade(a)
+			c.logf(a, "downgraded to %v: %v", a.lock, rw.Downgrade(ctx, a.lease))
 		}
 	}
 	return true
 }
 
-// use changes what the lock protects. If others may hold the lock too, it only waits as long.
-func (c *caller) use(s *stay, d time.Duration) bool {
-	if !s.lock.excludes(s.lock) {
-		return c.pause(s.lease.Context(), d)
+// useStore changes what the lock protects. If others may hold the lock too, it only waits as long.
+func (c *caller) useStore(a *acquisition, d time.Duration) bool {
+	if !a.lock.excludes(a.lock) {
+		return c.sleep(a.lease.Context(), d)
 	}
-	var changes []change
+	var increments []increment
 	for _, fenced := range []bool{true, false} {
-		if x, ok := c.read(s, fenced); ok {
-			changes = append(changes, x)
+		if x, ok := c.beginIncrement(a, fenced); ok {
+			increments = append(increments, x)
 		}
 	}
-	if !c.pause(context.Background(), d) { // even after the end of the lease
+	if !c.sleep(context.Background(), d) { // even after the end of the lease
 		return false
 	}
-	for _, x := range changes {
-		c.write(x)
+	for _, x := range increments {
+		c.commitIncrement(x)
 	}
 	return true
 }

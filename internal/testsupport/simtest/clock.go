@@ -9,15 +9,15 @@ import (
 // clock is the clock of a simulated client. It runs at its own rate, and may be hours off. It also draws the client's
 // random numbers. They depend only on the time, and not on which goroutine asks first.
 type clock struct {
-	seed  uint64
-	start time.Time     // of the run
-	rate  float64       // at 1.01, it is one per cent too fast
-	ahead time.Duration // how far it is ahead at the start
+	seed   uint64
+	start  time.Time     // of the run
+	rate   float64       // at 1.01, it is one per cent too fast
+	offset time.Duration // how far it is ahead at the start
 }
 
 // Now reads the clock.
 func (c *clock) Now() drift.Instant {
-	return drift.Instant{Wall: c.start.Add(c.ahead + time.Duration(float64(time.Since(c.start))*c.rate))}
+	return drift.Instant{Wall: c.start.Add(c.offset + time.Duration(float64(time.Since(c.start))*c.rate))}
 }
 
 // Since returns how long ago start was, by this clock.

@@ -34,17 +34,17 @@ const (
 // forever is the length of a Kill.
 const forever = time.Hour
 
-// hits reports whether the fault lasts at this time, between this client and this node. -1 stands for any.
-func (f *Fault) hits(at time.Duration, client, node int) bool {
+// affects reports whether the fault lasts at this time, between this client and this node. -1 stands for any.
+func (f *Fault) affects(at time.Duration, client, node int) bool {
 	return f.At <= at && at < f.At+f.For &&
 		(f.Kind >= Pause || node < 0 || f.Node == node) &&
 		(f.Kind < Cut || client < 0 || f.Client < 0 || f.Client == client)
 }
 
-// ends returns when the last fault of these kinds ends that lasts at this time. If there is none, it returns 0.
-func (p *Plan) ends(at time.Duration, client, node int, kinds ...FaultKind) (end time.Duration) {
+// faultEnd returns when the last fault of these kinds faultEnd that lasts at this time. If there is none, it returns 0.
+func (p *Plan) faultEnd(at time.Duration, client, node int, kinds ...FaultKind) (end time.Duration) {
 	for i := range p.Faults {
-		if f := &p.Faults[i]; slices.Contains(kinds, f.Kind) && f.hits(at, client, node) {
+		if f := &p.Faults[i]; slices.Contains(kinds, f.Kind) && f.affects(at, client, node) {
 			end = max(end, f.At+f.For)
 		}
 	}
@@ -54,27 +54,27 @@ func (p *Plan) ends(at time.Duration, client, node int, kinds ...FaultKind) (end
 // quorum returns how many nodes are a majority.
 func (p *Plan) quorum() int { return p.Nodes/2 + 1 }
 
-// reaches reports whether the client runs and can reach a majority of the masters.
-func (p *Plan) reaches(client int, at time.Duration) bool {
-	if p.ends(at, client, -1, Pause, Kill) > 0 {
+// reachesQuorum reports whether the client runs and can reach a majority of the masters.
+func (p *Plan) reachesQuorum(client int, at time.Duration) bool {
+	if p.faultEnd(at, client, -1, Pause, Kill) > 0 {
 		return false
 	}
 	good := 0
 	for i := range p.nodesOf(client) {
-		excused := slices.ContainsFunc(p.excused, func(f Fault) bool { return f.hits(at, client, i) })
-		if p.ends(at, client, i, Stop, Wipe, Freeze, Cut, Slow) == 0 && !excused {
+		excused := slices.ContainsFunc(p.excused, func(f Fault) bool { return f.affects(at, client, i) })
+		if p.faultEnd(at, client, i, Stop, Wipe, Freeze, Cut, Slow) == 0 && !excused {
 			good++
 		}
 	}
 	return good >= p.quorumOf(client)
 }
 
-// since reports whether the client reaches a majority at this time, and since when this has not changed.
-func (p *Plan) since(client int, at time.Duration) (since time.Duration, reaches bool) {
-	reaches = p.reaches(client, at)
+// quorumSince reports whether the client reaches a majority at this time, and quorumSince when this has not changed.
+func (p *Plan) quorumSince(client int, at time.Duration) (since time.Duration, reaches bool) {
+	reaches = p.reachesQuorum(client, at)
 	for _, f := range slices.Concat(p.Faults, p.excused) {
 		for _, change := range []time.Duration{f.At, f.At + f.For} {
-			if change <= at && change > since && p.reaches(client, change-1) != reaches {
+			if change <= at && change > since && p.reachesQuorum(client, change-1) != reaches {
 				since = change
 			}
 		}
@@ -82,37 +82,37 @@ func (p *Plan) since(client int, at time.Duration) (since time.Duration, reaches
 	return since, reaches
 }
 
-// fine reports whether the client has always reached a majority between these times.
-func (p *Plan) fine(client int, from, to time.Duration) bool {
-	since, reaches := p.since(client, to)
+// keptQuorum reports whether the client has always reached a majority between these times.
+func (p *Plan) keptQuorum(client int, from, to time.Duration) bool {
+	since, reaches := p.quorumSince(client, to)
 	return reaches && since <= from
 }
 
 // isolated reports whether so many masters have not answered the client between these times that the others are no
 // majority.
 func (p *Plan) isolated(client int, from, to time.Duration) bool {
-	silent := 0
+	unreachable := 0
 	for i := range p.nodesOf(client) {
 		for _, f := range p.Faults {
-			if f.Kind <= Cut && f.hits(from, client, i) && f.hits(to, client, i) {
-				silent++
+			if f.Kind <= Cut && f.affects(from, client, i) && f.affects(to, client, i) {
+				unreachable++
 				break
 			}
 		}
 	}
-	return silent > p.nodesOf(client)-p.quorumOf(client)
+	return unreachable > p.nodesOf(client)-p.quorumOf(client)
 }
 
-// longest returns the longest TTL that the client asks for. With -1, it is that of all clients.
-func (p *Plan) longest(client int) (ttl time.Duration) {
+// longestTTL returns the longestTTL TTL that the client asks for. With -1, it is that of all clients.
+func (p *Plan) longestTTL(client int) (ttl time.Duration) {
 	for i, c := range p.Clients {
-		for _, v := range slices.Concat(c.Callers...) {
+		for _, task := range slices.Concat(c.Callers...) {
 			if client < 0 || client == i {
-				ttl = max(ttl, v.longest())
+				ttl = max(ttl, task.longestTTL())
 			}
-			for _, next := range v.Successors {
+			for _, next := range task.Successors {
 				if client < 0 || client == next.Client%len(p.Clients) {
-					ttl = max(ttl, next.longest())
+					ttl = max(ttl, next.longestTTL())
 				}
 			}
 		}
@@ -120,11 +120,11 @@ func (p *Plan) longest(client int) (ttl time.Duration) {
 	return ttl
 }
 
-// longest returns the longest TTL or minimum hold that the visit asks for.
-func (v *Visit) longest() time.Duration {
-	ttl := max(v.TTL, v.Least)
-	for _, a := range v.Acts {
-		ttl = max(ttl, a.TTL)
+// longestTTL returns the longestTTL TTL or minimum hold that the visit asks for.
+func (task *Task) longestTTL() time.Duration {
+	ttl := max(task.TTL, task.MinHold)
+	for _, action := range task.Actions {
+		ttl = max(ttl, action.TTL)
 	}
 	return ttl
 }

@@ -13,105 +13,105 @@ import (
 // handover is a detached lease.
 type handover struct {
 	handle   string
-	from, to *stay         // to is nil until a Resume succeeds
+	from, to *acquisition  // to is nil until a Resume succeeds
 	until    time.Duration // when the lease would have expired
 	attempts int
 }
 
-// handovers makes some visits detach their lease, and adds callers that resume it: none, one, or several that race.
-func (d *dice) handovers(p *Plan) {
-	var detaching []*Visit
+// addHandovers makes some visits detach their lease, and adds callers that resume it: none, one, or several that race.
+func (g *generator) addHandovers(p *Plan) {
+	var detaching []*Task
 	for _, c := range p.Clients {
-		for _, visits := range c.Callers {
-			if v := &visits[0]; v.Lock.Kind == node.Mutex && !v.Do && !v.Force {
-				v.Detach, v.Forget = true, false
-				detaching = append(detaching, v)
+		for _, tasks := range c.Callers {
+			if task := &tasks[0]; task.Lock.Kind == node.Mutex && !task.Do && !task.Force {
+				task.Detach, task.Abandon = true, false
+				detaching = append(detaching, task)
 			}
 		}
 	}
-	for _, v := range detaching {
-		spread := []time.Duration{ms, 100 * ms, 2 * v.TTL}[d.IntN(3)]
-		for range d.IntN(4) {
-			next := d.visit()
-			next.After, next.Lock, next.Client = d.upTo(spread), v.Lock, d.IntN(len(p.Clients))
-			next.TTL, next.Acts, next.Least, next.Forget = d.unique(v.TTL), []Act{{After: d.upTo(300 * ms)}}, 0, false
-			v.Successors = append(v.Successors, next)
+	for _, task := range detaching {
+		spread := []time.Duration{ms, 100 * ms, 2 * task.TTL}[g.IntN(3)]
+		for range g.IntN(4) {
+			next := g.task()
+			next.After, next.Lock, next.Client = g.upTo(spread), task.Lock, g.IntN(len(p.Clients))
+			next.TTL, next.Actions, next.MinHold, next.Abandon = g.uniqueTTL(task.TTL), []Action{{After: g.upTo(300 * ms)}}, 0, false
+			task.Successors = append(task.Successors, next)
 		}
 	}
 }
 
 // detach detaches the lease of s, and starts the successors of v.
-func (c *caller) detach(s *stay, v *Visit) {
-	c.end(s)
-	until := c.now() + s.lease.Validity()*99/100
-	handle, err := s.lease.Detach(context.Background())
-	c.say(s, "detached %v: %v", s.lock, err)
+func (c *caller) detach(a *acquisition, task *Task) {
+	c.recordEnd(a)
+	until := c.now() + a.lease.Validity()*99/100
+	handle, err := a.lease.Detach(context.Background())
+	c.logf(a, "detached %v: %v", a.lock, err)
 	if err != nil {
 		return
 	}
 	c.mu.Lock()
-	s.handover, s.free = &handover{handle: handle, from: s, until: until}, c.now()+s.longest+slack
+	a.handover, a.free = &handover{handle: handle, from: a, until: until}, c.now()+a.longestTTL+expirySlack
 	c.mu.Unlock()
-	for i := range v.Successors {
-		next := &v.Successors[i]
+	for i := range task.Successors {
+		next := &task.Successors[i]
 		id := next.Client % len(c.clients) // shrinking removes clients
-		successor := &caller{world: c.world, client: c.clients[id], id: id, number: 100*(1+c.id) + 10*c.number + i}
-		c.callers.Go(func() { successor.resume(s.handover, next) })
+		successor := &caller{simulation: c.simulation, client: c.clients[id], id: id, number: 100*(1+c.id) + 10*c.number + i}
+		c.callers.Go(func() { successor.resume(a.handover, next) })
 	}
 }
 
-func (c *caller) resume(h *handover, v *Visit) {
-	if !c.pause(context.Background(), v.After) {
+func (c *caller) resume(h *handover, task *Task) {
+	if !c.sleep(context.Background(), task.After) {
 		return
 	}
-	s := c.call(v, c.id, c.number)
-	c.say(s, "resumes %v of %v", v.Lock, h.from)
+	a := c.recordCall(task, c.id, c.number)
+	c.logf(a, "resumes %v of %v", task.Lock, h.from)
 	c.mu.Lock()
-	s.resumes = h
+	a.resumes = h
 	h.attempts++
 	c.mu.Unlock()
-	lease, err := c.client.Group(v.Lock.Names, v.options()...).Resume(context.Background(), h.handle)
+	lease, err := c.client.Group(task.Lock.Names, task.options()...).Resume(context.Background(), h.handle)
 	if err != nil {
-		c.refused(s, err)
-	} else if c.hold(s, v, lease, nil) {
-		c.end(s)
-		c.released(s, lease.Release(context.Background()))
+		c.onRefused(a, err)
+	} else if c.hold(a, task, lease, nil) {
+		c.recordEnd(a)
+		c.onReleased(a, lease.Release(context.Background()))
 	}
 }
 
 // checkResumed checks that s is the only successor, and that the lock had no holder in between (I11). The caller holds
 // mu.
-func (h *History) checkResumed(s *stay) {
-	from := s.resumes.from
-	if s.resumes.to != nil {
-		h.wrong("I11: both %v and %v have resumed %v", s.resumes.to, s, s.lock)
+func (h *History) checkResumed(a *acquisition) {
+	from := a.resumes.from
+	if a.resumes.to != nil {
+		h.violatef("I11: both %v and %v have resumed %v", a.resumes.to, a, a.lock)
 	}
-	s.resumes.to, from.free = s, h.now()
-	if h.now() < s.resumes.until && !from.unprotected && slices.ContainsFunc(h.stays, func(o *stay) bool {
-		return o != s && o.granted > from.granted && o.lock.excludes(s.lock)
+	a.resumes.to, from.free = a, h.now()
+	if h.now() < a.resumes.until && !from.unprotected && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
+		return o != a && o.granted > from.granted && o.lock.excludes(a.lock)
 	}) {
-		h.wrong("I11: %v had another holder between %v and %v", s.lock, from, s)
+		h.violatef("I11: %v had another holder between %v and %v", a.lock, from, a)
 	}
 }
 
 // checkNotResumed checks that a Resume fails only for a documented reason. The caller holds mu.
-func (h *History) checkNotResumed(s *stay, err error) {
+func (h *History) checkNotResumed(a *acquisition, err error) {
 	undisturbed := h.plan.Loss == 0 && len(h.plan.Faults) == 0 && !h.plan.changesMembership()
 	switch {
 	case errors.Is(err, redlock.ErrClosed):
 	case errors.Is(err, redlock.ErrLeaseLost) == errors.Is(err, redlock.ErrNoQuorum):
-		h.wrong("I7: %v is told neither of a lost lease nor of an outage, or of both: %v", s, err)
-	case undisturbed && s.resumes.attempts == 1 && h.now() < s.resumes.until:
-		h.wrong("I11: %v cannot resume %v: %v", s, s.lock, err)
+		h.violatef("I7: %v is told neither of a lost lease nor of an outage, or of both: %v", a, err)
+	case undisturbed && a.resumes.attempts == 1 && h.now() < a.resumes.until:
+		h.violatef("I11: %v cannot resume %v: %v", a, a.lock, err)
 	}
 }
 
 // releasesPredecessor reports whether there is a successor whose release of the detached lock must have reached every
 // master: the assumption "Releases arrive".
-func (h *History) releasesPredecessor(successor *stay) bool {
+func (h *History) releasesPredecessor(successor *acquisition) bool {
 	if successor == nil {
 		return false
 	}
 	c := h.plan.Clients[successor.client]
-	return !c.Fewer && c.Closes == 0 && h.plan.ends(h.now(), successor.client, -1, Kill) == 0
+	return !c.OmitsLastNode && c.CloseAt == 0 && h.plan.faultEnd(h.now(), successor.client, -1, Kill) == 0
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// setting is how long after its start the clock of a host is set.
-const setting = 300 * time.Millisecond
+// clockSyncDelay is how long after its start the clock of a host is set.
+const clockSyncDelay = 300 * time.Millisecond
 
-// patience is the default node timeout.
-const patience = 50 * time.Millisecond
+// defaultNodeTimeout is the default node timeout.
+const defaultNodeTimeout = 50 * time.Millisecond
 
 var (
-	errStopped  = errors.New("connection refused")
-	errReset    = errors.New("connection reset")
-	errNoAnswer = errors.New("no answer within the node timeout")
-	errClosed   = errors.New("the client is closed")
+	errStopped = errors.New("connection refused")
+	errReset   = errors.New("connection reset")
+	errTimeout = errors.New("no answer within the node timeout")
+	errClosed  = errors.New("the client is closed")
 )
 
 // network is everything between clients and masters.
@@ -31,16 +31,16 @@ type network struct {
 	plan    *Plan
 	start   time.Time
 	masters []*memnode.Master
-	log     *History
+	history *History
 }
 
-func newNetwork(p *Plan, log *History) *network {
-	n := &network{plan: p, start: log.start, log: log}
+func newNetwork(p *Plan, history *History) *network {
+	n := &network{plan: p, start: history.start, history: history}
 	for i := range p.Nodes {
 		m := memnode.NewMaster(fmt.Sprintf("n%d", i+1))
 		m.ClockRate(p.Rates[i])
-		if len(p.Ahead) > 0 {
-			m.ClockStep(p.Ahead[i])
+		if len(p.Offsets) > 0 {
+			m.ClockStep(p.Offsets[i])
 		}
 		if p.Deployed {
 			deploy(m)
@@ -50,7 +50,7 @@ func newNetwork(p *Plan, log *History) *network {
 	for _, f := range p.Faults {
 		if f.Kind == Stop || f.Kind == Wipe {
 			time.AfterFunc(f.At, func() { n.kill(f) })
-			time.AfterFunc(f.At+f.For, func() { n.revive(f) })
+			time.AfterFunc(f.At+f.For, func() { n.restart(f) })
 		}
 	}
 	return n
@@ -63,10 +63,10 @@ func deploy(m *memnode.Master) {
 	m.Run(&check)
 }
 
-// answer passes a vote to the client.
-func (n *network) answer(c *node.Call, v node.Vote) {
+// deliverVote passes a vote to the client.
+func (n *network) deliverVote(c *node.Call, v node.Vote) {
 	if c.Op.Kind == node.Release && v.Verdict == node.Unknown {
-		n.log.missedRelease.Store(c.Op.Holder, true)
+		n.history.missedRelease.Store(c.Op.Holder, true)
 	}
 	c.Answer(v)
 }
@@ -90,24 +90,24 @@ func (n *network) kill(f Fault) {
 	} else {
 		m.Wipe()
 	}
-	n.log.wiped(f.Node)
+	n.history.recordWipe(f.Node)
 }
 
-func (n *network) revive(f Fault) {
-	if until := n.plan.ends(n.now(), -1, f.Node, Stop, Wipe); until == 0 {
+func (n *network) restart(f Fault) {
+	if until := n.plan.faultEnd(n.now(), -1, f.Node, Stop, Wipe); until == 0 {
 		n.masters[f.Node].Start()
 	}
-	if f.Behind > 0 && n.log.known.Load() { // new masters vote at once, so this would break the assumption "No clock jumps"
+	if f.Behind > 0 && n.history.anyVoted.Load() { // new masters vote at once, so this would break the assumption "No clock jumps"
 		n.masters[f.Node].ClockStep(-f.Behind)
-		time.AfterFunc(setting, func() {
+		time.AfterFunc(clockSyncDelay, func() {
 			n.masters[f.Node].ClockStep(f.Behind)
-			n.log.wiped(f.Node) // locks that it has granted since then are forgotten
+			n.history.recordWipe(f.Node) // locks that it has granted since then are forgotten
 		})
 	}
 }
 
-// stands reports whether master i has the lease, in whatever state the master is.
-func (n *network) stands(i int, l Lock, holder string) bool {
+// hasLease reports whether master i has the lease, in whatever state the master is.
+func (n *network) hasLease(i int, l Lock, holder string) bool {
 	op := node.Op{Kind: node.Verify, Primitive: l.Kind, Slot: -1, Holder: holder}
 	for _, name := range l.Names {
 		keys, _ := node.NewKeys("lock", name) // cannot fail, as the client has accepted the name
@@ -133,7 +133,7 @@ type link struct {
 	clock        *clock // of the client
 
 	mu      sync.Mutex
-	queue   []waiting
+	queue   []queuedCall
 	busy    bool
 	batches uint64
 	broken  bool // the last batch was not answered
@@ -146,101 +146,103 @@ func (l *link) String() string { return l.conn.String() }
 // Put queues the call. If the link knows that the master cannot be reached, the call fails.
 func (l *link) Put(c *node.Call) {
 	l.mu.Lock()
-	why := l.refuses()
-	if why == nil {
-		l.queue = append(l.queue, waiting{c, l.net.now()})
+	cause := l.sendErr()
+	if cause == nil {
+		l.queue = append(l.queue, queuedCall{c, l.net.now()})
 		if !l.busy {
-			l.next()
+			l.startBatch()
 		}
 	}
 	l.mu.Unlock()
-	if why != nil {
-		l.net.answer(c, node.NotSent(why))
+	if cause != nil {
+		l.net.deliverVote(c, node.NotSent(cause))
 	}
 }
 
-// refuses returns why nothing can be sent, or nil. The caller holds mu.
-func (l *link) refuses() error {
+// sendErr returns why nothing can be sent, or nil. The caller holds mu.
+func (l *link) sendErr() error {
 	switch {
 	case l.closed:
 		return errClosed
-	case l.net.plan.ends(l.net.now(), l.client, l.node, Stop, Wipe) > 0:
+	case l.net.plan.faultEnd(l.net.now(), l.client, l.node, Stop, Wipe) > 0:
 		return errStopped
-	case l.broken && l.net.plan.ends(l.net.now(), l.client, l.node, Freeze, Cut) > 0:
-		return errNoAnswer
+	case l.broken && l.net.plan.faultEnd(l.net.now(), l.client, l.node, Freeze, Cut) > 0:
+		return errTimeout
 	default:
 		return nil
 	}
 }
 
-// broke notes whether the connection has failed. If so, calls fail at once while the master cannot be reached.
-func (l *link) broke(has bool) {
+// setBroken notes whether the connection has failed. If so, calls fail at once while the master cannot be reached.
+func (l *link) setBroken(broken bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.broken = has
+	l.broken = broken
 }
 
-// next starts a batch. The caller holds mu.
-func (l *link) next() {
+// startBatch starts a batch. The caller holds mu.
+func (l *link) startBatch() {
 	l.busy = true
 	l.batches++
-	b := &batch{link: l, chance: mix(l.net.plan.Seed, uint64(l.client), uint64(l.node), l.batches)}
-	b.draw()
+	b := &batch{link: l, seed: mix(l.net.plan.Seed, uint64(l.client), uint64(l.node), l.batches)}
+	b.drawDelivery()
 	time.AfterFunc(b.queued, b.send)
 }
 
-// waiting is a call, and when it was put.
-type waiting struct {
+// queuedCall is a call, and when it was put.
+type queuedCall struct {
 	*node.Call
 	at time.Duration
 }
 
-// take returns the calls that wait, and marks them as sent. If several goroutines put calls at the same moment, it
+// takeQueued returns the calls that wait, and marks them as sent. If several goroutines put calls at the same moment, it
 // sorts them by the ids of their tickets or holders. So the order does not depend on which goroutine was first.
-func (l *link) take() (calls []sent) {
+func (l *link) takeQueued() (calls []sentCall) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	slices.SortStableFunc(l.queue, func(a, b waiting) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(whose(a.Op), whose(b.Op))) })
+	slices.SortStableFunc(l.queue, func(a, b queuedCall) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(ownerID(a.Op), ownerID(b.Op)))
+	})
 	for _, c := range l.queue {
 		if op := c.Op; c.Send() {
-			calls = append(calls, sent{c.Call, op})
+			calls = append(calls, sentCall{c.Call, op})
 		}
 	}
 	l.queue = l.queue[:0]
 	return calls
 }
 
-func whose(op *node.Op) string {
+func ownerID(op *node.Op) string {
 	if op.Ticket != nil {
 		return op.Ticket.Waiter
 	}
 	return op.Holder
 }
 
-// done starts the next batch if there is something to send.
-func (l *link) done() {
+// finishBatch starts the next batch if there is something to send.
+func (l *link) finishBatch() {
 	l.mu.Lock()
-	why := l.refuses()
-	var lost []waiting
+	cause := l.sendErr()
+	var lost []queuedCall
 	switch {
 	case len(l.queue) == 0:
 		l.busy = false
-	case why != nil:
+	case cause != nil:
 		l.busy = false
 		lost, l.queue = l.queue, nil
 	default:
-		l.next()
+		l.startBatch()
 	}
 	l.mu.Unlock()
-	l.turnAway(lost, why)
+	l.failUnsent(lost, cause)
 }
 
-// turnAway answers calls that were not sent, one after the other. Otherwise several things would start at the same
+// failUnsent answers calls that were not sent, one after the other. Otherwise several things would start at the same
 // moment.
-func (l *link) turnAway(calls []waiting, why error) {
+func (l *link) failUnsent(calls []queuedCall, cause error) {
 	if len(calls) > 0 {
-		l.net.answer(calls[0].Call, node.NotSent(why))
-		time.AfterFunc(time.Duration(len(calls)), func() { l.turnAway(calls[1:], why) })
+		l.net.deliverVote(calls[0].Call, node.NotSent(cause))
+		time.AfterFunc(time.Duration(len(calls)), func() { l.failUnsent(calls[1:], cause) })
 	}
 }
 
@@ -252,6 +254,6 @@ func (l *link) Serve(ctx context.Context) error {
 	lost := l.queue
 	l.queue = nil
 	l.mu.Unlock()
-	l.turnAway(lost, errClosed)
+	l.failUnsent(lost, errClosed)
 	return l.conn.Serve(ctx)
 }

@@ -12,17 +12,17 @@ import (
 // how long a message takes, what goes wrong with it, and the random numbers of the clients. So a plan can be repeated,
 // and parts of it can be left out to see whether they matter.
 type Plan struct {
-	Kind    string // one of Kinds; empty if the plan was not drawn
-	Seed    uint64
-	Nodes   int
-	Rates   []float64       // of the masters' clocks
-	Ahead   []time.Duration // how far they are ahead at the start; nil: they are right
-	Clients []Client
-	Faults  []Fault
-	Loss    float64       // the share of batches with a mishap
-	Idle    time.Duration // how long fencing counters stay after their last lease; 0: the default
-	Reach   time.Duration // the longest time that a message takes without a mishap
-	Guard   bool          // masters that may have forgotten locks do not vote; otherwise a Wipe must last longer than any lease
+	Kind         string // one of Kinds; empty if the plan was not drawn
+	Seed         uint64
+	Nodes        int
+	Rates        []float64       // of the masters' clocks
+	Offsets      []time.Duration `json:"Ahead"` // how far they are ahead at the start; nil: they are right
+	Clients      []Client
+	Faults       []Fault
+	Loss         float64       // the share of batches with a mishap
+	FenceIdleTTL time.Duration `json:"Idle"`  // how long fencing counters stay after their last lease; 0: the default
+	Jitter       time.Duration `json:"Reach"` // the longest time that a message takes without a mishap
+	Guard        bool          // masters that may have forgotten locks do not vote; otherwise a Wipe must last longer than any lease
 
 	Timeout  time.Duration // of nodes; 0: patience
 	Deployed bool          // the masters have been in use, so they are not new
@@ -30,11 +30,11 @@ type Plan struct {
 	excused []Fault // when masters were seen not to vote for a documented reason; guarded by History.mu
 }
 
-func (p *Plan) timeout() time.Duration { return cmp.Or(p.Timeout, patience) }
+func (p *Plan) timeout() time.Duration { return cmp.Or(p.Timeout, defaultNodeTimeout) }
 
 // nodesOf returns how many masters the client uses.
 func (p *Plan) nodesOf(client int) int {
-	if p.Clients[client].Fewer {
+	if p.Clients[client].OmitsLastNode {
 		return p.Nodes - 1
 	}
 	return p.Nodes
@@ -44,38 +44,38 @@ func (p *Plan) quorumOf(client int) int { return p.nodesOf(client)/2 + 1 }
 
 // Client is one client, with its own clock.
 type Client struct {
-	Rate    float64       // of its clock: at 1.01, it is one per cent too fast
-	Ahead   time.Duration // how far its clock is ahead at the start
-	Far     time.Duration // the shortest time that a message takes
-	Deaf    bool          // it gets no messages from the masters
-	Closes  time.Duration // when it is closed, whatever its callers do; 0: at the end
-	Hurry   time.Duration // how long closing may take; 0: the default
-	MaxTTL  time.Duration // 0: the longest TTL of the plan
-	Fewer   bool          // it does not use the last master, which is being added or removed
-	Callers []Caller
+	Rate          float64       // of its clock: at 1.01, it is one per cent too fast
+	Offset        time.Duration `json:"Ahead"`  // how far its clock is ahead at the start
+	Latency       time.Duration `json:"Far"`    // the shortest time that a message takes
+	NoPubSub      bool          `json:"Deaf"`   // it gets no messages from the masters
+	CloseAt       time.Duration `json:"Closes"` // when it is closed, whatever its callers do; 0: at the end
+	CloseTimeout  time.Duration `json:"Hurry"`  // how long closing may take; 0: the default
+	MaxTTL        time.Duration // 0: the longest TTL of the plan
+	OmitsLastNode bool          `json:"Fewer"` // it does not use the last master, which is being added or removed
+	Callers       []Caller
 }
 
 // Caller is what one goroutine of a client does: several visits, one after the other.
-type Caller []Visit
+type Caller []Task
 
-// Visit acquires a lock, holds it and releases it.
-type Visit struct {
-	After  time.Duration // time since the last visit
-	Lock   Lock
-	TTL    time.Duration // each visit has a different one, so that we know whose operations masters get
-	Wait   time.Duration // how long it waits at most; 0: it tries once
-	Extend bool          // automatically
-	Acts   []Act
-	Least  time.Duration // minimum hold
-	Most   time.Duration // maximum hold; 0: none
-	Tries  int           // how many attempts it may make; 0: no limit
-	Do     bool          // with Do, which also releases the lock
-	Forget bool          // it is never released
-	Force  bool          // it is released by force first
+// Task acquires a lock, holds it and releases it.
+type Task struct {
+	After   time.Duration // time since the last visit
+	Lock    Lock
+	TTL     time.Duration // each visit has a different one, so that we know whose operations masters get
+	Wait    time.Duration // how long it waits at most; 0: it tries once
+	Extend  bool          // automatically
+	Actions []Action      `json:"Acts"`
+	MinHold time.Duration `json:"Least"` // minimum hold
+	MaxHold time.Duration `json:"Most"`  // maximum hold; 0: none
+	Tries   int           // how many attempts it may make; 0: no limit
+	Do      bool          // with Do, which also releases the lock
+	Abandon bool          `json:"Forget"` // it is never released
+	Force   bool          // it is released by force first
 
-	Detach     bool    // it is detached instead of released
-	Successors []Visit // these try to resume it; their After counts from then
-	Client     int     // of a successor
+	Detach     bool   // it is detached instead of released
+	Successors []Task // these try to resume it; their After counts from then
+	Client     int    // of a successor
 }
 
 // Lock is what a visit acquires.
@@ -86,31 +86,33 @@ type Lock struct {
 	Fair    bool // for a mutex; other locks always are
 }
 
-// Act is something that a holder does.
-type Act struct {
+// Action is something that a holder does.
+type Action struct {
 	After time.Duration // time since the last act
-	Verb  Verb
+	Kind  ActionKind    `json:"Verb"`
 	TTL   time.Duration // for Extend
 }
 
-// Verb is a kind of act.
-type Verb uint8
+// ActionKind is a kind of act.
+type ActionKind uint8
 
 // What a holder does.
 const (
-	Use       Verb = iota // change what the lock protects
-	Extend                // by hand
-	Verify                // ask the masters
-	Downgrade             // from writer to reader
+	Use       ActionKind = iota // change what the lock protects
+	Extend                      // by hand
+	Verify                      // ask the masters
+	Downgrade                   // from writer to reader
 )
 
-// ordered reports whether waiters get the lock in the order in which they came.
-func (l Lock) ordered() bool { return l.Fair || l.Kind != node.Mutex }
+// isFIFO reports whether waiters get the lock in the order in which they came.
+func (l Lock) isFIFO() bool { return l.Fair || l.Kind != node.Mutex }
 
-// meets reports whether both locks use the same keys.
-func (l Lock) meets(o Lock) bool { return family(l.Kind) == family(o.Kind) && l.sharesName(o) }
+// sharesKeys reports whether both locks use the same keys.
+func (l Lock) sharesKeys(o Lock) bool {
+	return keyFamily(l.Kind) == keyFamily(o.Kind) && l.sharesName(o)
+}
 
-func family(p node.Primitive) node.Primitive {
+func keyFamily(p node.Primitive) node.Primitive {
 	if p == node.Writer {
 		return node.Reader
 	}
@@ -126,7 +128,7 @@ func (l Lock) sharesName(o Lock) bool {
 // instead.
 func (l Lock) excludes(o Lock) bool {
 	switch {
-	case !l.meets(o):
+	case !l.sharesKeys(o):
 		return false
 	case l.Kind == node.Semaphore:
 		return l.Permits == 1 && o.Permits == 1

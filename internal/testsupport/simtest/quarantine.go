@@ -15,7 +15,7 @@ func (p *Plan) maxTTL(client int) time.Duration {
 	if d := p.Clients[client].MaxTTL; d > 0 {
 		return d
 	}
-	return max(time.Second, p.longest(-1))
+	return max(time.Second, p.longestTTL(-1))
 }
 
 // largestMaxTTL returns the largest WithMaxTTL of any client.
@@ -29,12 +29,12 @@ func (p *Plan) largestMaxTTL() (d time.Duration) {
 // quarantineBound returns the bound of I10.
 func (p *Plan) quarantineBound() time.Duration { return 2*p.largestMaxTTL() + 5*time.Second }
 
-// abstained checks the vote of a quarantined master against I10. If something explains the quarantine, the liveness
+// checkQuarantine checks the vote of a quarantined master against I10. If something explains the quarantine, the liveness
 // checks count the master as unavailable around this vote. The caller holds mu.
-func (h *History) abstained(l *link, v node.Vote) {
+func (h *History) checkQuarantine(l *link, v node.Vote) {
 	p, now := h.plan, h.now()
 	if v.TTL > p.largestMaxTTL()+2*time.Second {
-		h.wrong("I10: n%d does not vote for another %v, and WithMaxTTL is %v", l.node+1, v.TTL, p.largestMaxTTL())
+		h.violatef("I10: n%d does not vote for another %v, and WithMaxTTL is %v", l.node+1, v.TTL, p.largestMaxTTL())
 	}
 	restarted := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind <= Wipe && f.Node == l.node && f.At <= now })
 	if restarted || !h.hasVoted[l.node] && p.disturbsDeployment(now) {
@@ -57,23 +57,23 @@ func (h *History) excuse(master int) {
 
 // checkBystander checks that every master grants an unrelated name within the bound of I10, once faults have ended.
 // The bystander is the last client.
-func (w *world) checkBystander() {
-	id := len(w.clients) - 1
-	lock := w.clients[id].Mutex(bystanderName, redlock.WithTTL(w.plan.maxTTL(id)))
-	ctx, cancel := context.WithTimeout(context.Background(), w.plan.quarantineBound())
+func (sim *simulation) checkBystander() {
+	id := len(sim.clients) - 1
+	lock := sim.clients[id].Mutex(bystanderName, redlock.WithTTL(sim.plan.maxTTL(id)))
+	ctx, cancel := context.WithTimeout(context.Background(), sim.plan.quarantineBound())
 	defer cancel()
 	err := errors.New("a master is still quarantined")
 	for ; ctx.Err() == nil; time.Sleep(time.Second) {
-		nodes, _ := w.clients[id].Health(ctx)
+		nodes, _ := sim.clients[id].Health(ctx)
 		if len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n redlock.NodeHealth) bool { return !n.Votes() }) {
 			_, err = lock.TryAcquire(context.Background())
 			break
 		}
 	}
 	if err != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.wrong("I10: the bystander does not get its lock: %v", err)
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		sim.violatef("I10: the bystander does not get its lock: %v", err)
 	}
 }
 

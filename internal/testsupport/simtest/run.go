@@ -31,18 +31,18 @@ func Run(t *testing.T, p *Plan) (h *History) {
 			p.Clients = append(p.Clients, Client{Rate: 1, MaxTTL: p.maxTTL(0)})
 		}
 		h = newHistory(p)
-		w := &world{History: h}
+		sim := &simulation{History: h}
 		for i := range p.Clients {
-			w.connect(t, i)
+			sim.connect(t, i)
 		}
 		for i, c := range p.Clients {
-			for j, visits := range c.Callers {
-				who := &caller{world: w, client: w.clients[i], id: i, number: j}
-				w.callers.Go(func() { who.run(visits) })
+			for j, tasks := range c.Callers {
+				who := &caller{simulation: sim, client: sim.clients[i], id: i, number: j}
+				sim.callers.Go(func() { who.run(tasks) })
 			}
 		}
-		w.callers.Wait()
-		w.finish()
+		sim.callers.Wait()
+		sim.finish()
 	})
 	ended = true
 	h.checkStore()
@@ -52,7 +52,7 @@ func Run(t *testing.T, p *Plan) (h *History) {
 
 func newHistory(p *Plan) *History {
 	h := &History{
-		plan: p, start: time.Now(), byTTL: map[time.Duration]*stay{}, waiters: map[string]*stay{}, byHolder: map[string]*stay{}, slots: map[string][]int{},
+		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{}, byHolder: map[string]*acquisition{}, slots: map[string][]int{},
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{},
 		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}
@@ -60,45 +60,45 @@ func newHistory(p *Plan) *History {
 	return h
 }
 
-// world is a run under way.
-type world struct {
+// simulation is a run under way.
+type simulation struct {
 	*History
 	clients []*redlock.Client
 	callers sync.WaitGroup
 }
 
 // connect creates client i.
-func (w *world) connect(t *testing.T, i int) {
+func (sim *simulation) connect(t *testing.T, i int) {
 	t.Helper()
-	own := &clock{seed: mix(w.plan.Seed, uint64(i)), start: w.start, rate: w.plan.Clients[i].Rate, ahead: w.plan.Clients[i].Ahead}
-	links := make([]node.Node, w.plan.nodesOf(i))
-	for j, m := range w.net.masters[:len(links)] {
-		links[j] = &link{net: w.net, client: i, node: j, clock: own, conn: m.Connect(w.plan.timeout())}
+	own := &clock{seed: mix(sim.plan.Seed, uint64(i)), start: sim.start, rate: sim.plan.Clients[i].Rate, offset: sim.plan.Clients[i].Offset}
+	links := make([]node.Node, sim.plan.nodesOf(i))
+	for j, m := range sim.net.masters[:len(links)] {
+		links[j] = &link{net: sim.net, client: i, node: j, clock: own, conn: m.Connect(sim.plan.timeout())}
 	}
 	opts := []redlock.ClientOption{
-		redlock.WithNodeTimeout(w.plan.timeout()), redlock.WithRestartGuard(w.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
+		redlock.WithNodeTimeout(sim.plan.timeout()), redlock.WithRestartGuard(sim.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 		bridge.Redlock.WithRand(own.Int64N),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
 	}
-	if w.plan.Guard {
-		longest := max(time.Second, w.plan.longest(-1))
-		opts = append(opts, redlock.WithTTL(longest), redlock.WithMaxTTL(w.plan.maxTTL(i)))
+	if sim.plan.Guard {
+		longest := max(time.Second, sim.plan.longestTTL(-1))
+		opts = append(opts, redlock.WithTTL(longest), redlock.WithMaxTTL(sim.plan.maxTTL(i)))
 	}
-	if w.plan.Idle > 0 {
-		opts = append(opts, redlock.WithFenceIdleTTL(w.plan.Idle))
+	if sim.plan.FenceIdleTTL > 0 {
+		opts = append(opts, redlock.WithFenceIdleTTL(sim.plan.FenceIdleTTL))
 	}
 	c, err := bridge.Redlock.New(links, own, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at := w.plan.Clients[i].Closes; at > 0 {
-		time.AfterFunc(at, func() { shut(c, w.plan.Clients[i].Hurry) })
+	if at := sim.plan.Clients[i].CloseAt; at > 0 {
+		time.AfterFunc(at, func() { closeClient(c, sim.plan.Clients[i].CloseTimeout) })
 	}
-	w.clients = append(w.clients, c)
+	sim.clients = append(sim.clients, c)
 }
 
-// shut closes a client. If limit is not 0, this may take no longer.
-func shut(c *redlock.Client, limit time.Duration) {
+// closeClient closes a client. If limit is not 0, this may take no longer.
+func closeClient(c *redlock.Client, limit time.Duration) {
 	if limit == 0 {
 		_ = c.Close()
 		return

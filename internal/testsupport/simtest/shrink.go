@@ -5,21 +5,21 @@ import (
 	"slices"
 )
 
-// mostTries limits how many smaller plans are tried.
-const mostTries = 1000
+// maxShrinkRuns limits how many smaller plans are tried.
+const maxShrinkRuns = 1000
 
 // Shrink removes everything from a plan that it does not need to fail.
 func Shrink(p *Plan, fails func(p *Plan) bool) *Plan {
 	tries := 0
 	for smaller := true; smaller; {
 		smaller = false
-		for _, cut := range cuts(p) {
+		for _, reduce := range reductions(p) {
 			q := p.clone()
-			if !cut(q) {
+			if !reduce(q) {
 				continue
 			}
 			tries++
-			if tries > mostTries {
+			if tries > maxShrinkRuns {
 				return p
 			}
 			if fails(q) {
@@ -30,11 +30,11 @@ func Shrink(p *Plan, fails func(p *Plan) bool) *Plan {
 	return p
 }
 
-// Thin removes parts of a plan. Each byte of choice stands for one part.
-func (p *Plan) Thin(choice []byte) *Plan {
+// Reduce removes parts of a plan. Each byte of choice stands for one part.
+func (p *Plan) Reduce(choice []byte) *Plan {
 	p = p.clone()
 	for _, c := range choice {
-		all := cuts(p)
+		all := reductions(p)
 		all[int(c)%len(all)](p)
 	}
 	return p
@@ -53,68 +53,68 @@ func (p *Plan) clone() *Plan {
 	return &q
 }
 
-// cut removes a part of a plan. It returns false if this part is not there. Clients and callers keep their numbers, as
+// reduction removes a part of a plan. It returns false if this part is not there. Clients and callers keep their numbers, as
 // the plan's random numbers depend on these.
-type cut func(p *Plan) bool
+type reduction func(p *Plan) bool
 
-// cuts returns all parts that could be removed. Large parts come first. Within each kind, the last part comes first, so
+// reductions returns all parts that could be removed. Large parts come first. Within each kind, the last part comes first, so
 // that the others keep their places.
-func cuts(p *Plan) (cuts []cut) {
+func reductions(p *Plan) (all []reduction) {
 	for i := range slices.Backward(p.Clients) {
-		cuts = append(cuts, func(p *Plan) bool { return reset(&p.Clients[i].Callers) })
+		all = append(all, func(p *Plan) bool { return reset(&p.Clients[i].Callers) })
 	}
 	for i := range slices.Backward(p.Faults) {
-		cuts = append(cuts, func(p *Plan) bool { p.Faults = slices.Delete(p.Faults, i, i+1); return true })
+		all = append(all, func(p *Plan) bool { p.Faults = slices.Delete(p.Faults, i, i+1); return true })
 	}
-	cuts = append(cuts, func(p *Plan) bool { return reset(&p.Loss) }, func(p *Plan) bool { return reset(&p.Ahead) })
+	all = append(all, func(p *Plan) bool { return reset(&p.Loss) }, func(p *Plan) bool { return reset(&p.Offsets) })
 	for i, c := range p.Clients {
-		for j, visits := range c.Callers {
-			cuts = append(cuts, func(p *Plan) bool { return j < len(p.Clients[i].Callers) && reset(&p.Clients[i].Callers[j]) })
-			for k := range slices.Backward(visits) {
-				cuts = append(cuts, visitCuts(i, j, k, len(visits[k].Acts))...)
+		for j, tasks := range c.Callers {
+			all = append(all, func(p *Plan) bool { return j < len(p.Clients[i].Callers) && reset(&p.Clients[i].Callers[j]) })
+			for k := range slices.Backward(tasks) {
+				all = append(all, taskReductions(i, j, k, len(tasks[k].Actions))...)
 			}
 		}
-		cuts = append(cuts, func(p *Plan) bool { return reset(&p.Clients[i].Deaf) }, func(p *Plan) bool { return reset(&p.Clients[i].Closes) },
-			func(p *Plan) bool { return reset(&p.Clients[i].Ahead) }, func(p *Plan) bool { return reset(&p.Clients[i].Hurry) },
-			func(p *Plan) bool { return reset(&p.Clients[i].Fewer) })
+		all = append(all, func(p *Plan) bool { return reset(&p.Clients[i].NoPubSub) }, func(p *Plan) bool { return reset(&p.Clients[i].CloseAt) },
+			func(p *Plan) bool { return reset(&p.Clients[i].Offset) }, func(p *Plan) bool { return reset(&p.Clients[i].CloseTimeout) },
+			func(p *Plan) bool { return reset(&p.Clients[i].OmitsLastNode) })
 	}
-	return cuts
+	return all
 }
 
-// visitCuts returns the parts of one visit.
-func visitCuts(client, caller, visit, acts int) (cuts []cut) {
-	visits := func(p *Plan) *Caller {
-		if caller >= len(p.Clients[client].Callers) || visit >= len(p.Clients[client].Callers[caller]) {
+// taskReductions returns the parts of one visit.
+func taskReductions(client, caller, index, actions int) (all []reduction) {
+	tasks := func(p *Plan) *Caller {
+		if caller >= len(p.Clients[client].Callers) || index >= len(p.Clients[client].Callers[caller]) {
 			return nil
 		}
 		return &p.Clients[client].Callers[caller]
 	}
-	of := func(change func(v *Visit) bool) cut {
+	of := func(change func(task *Task) bool) reduction {
 		return func(p *Plan) bool {
-			c := visits(p)
-			return c != nil && change(&(*c)[visit])
+			c := tasks(p)
+			return c != nil && change(&(*c)[index])
 		}
 	}
-	cuts = append(cuts, func(p *Plan) bool {
-		c := visits(p)
+	all = append(all, func(p *Plan) bool {
+		c := tasks(p)
 		if c != nil {
-			*c = slices.Delete(*c, visit, visit+1)
+			*c = slices.Delete(*c, index, index+1)
 		}
 		return c != nil
 	})
-	for i := acts - 1; i >= 0; i-- {
-		cuts = append(cuts, of(func(v *Visit) bool {
-			if i < len(v.Acts) {
-				v.Acts = slices.Delete(v.Acts, i, i+1)
+	for i := actions - 1; i >= 0; i-- {
+		all = append(all, of(func(task *Task) bool {
+			if i < len(task.Actions) {
+				task.Actions = slices.Delete(task.Actions, i, i+1)
 				return true
 			}
 			return false
 		}))
 	}
-	return append(cuts, of(func(v *Visit) bool { return reset(&v.Extend) }), of(func(v *Visit) bool { return reset(&v.Forget) }),
-		of(func(v *Visit) bool { return reset(&v.Least) }), of(func(v *Visit) bool { return reset(&v.Most) }),
-		of(func(v *Visit) bool { return reset(&v.Tries) }), of(func(v *Visit) bool { return reset(&v.Do) }),
-		of(func(v *Visit) bool { return reset(&v.Force) }))
+	return append(all, of(func(task *Task) bool { return reset(&task.Extend) }), of(func(task *Task) bool { return reset(&task.Abandon) }),
+		of(func(task *Task) bool { return reset(&task.MinHold) }), of(func(task *Task) bool { return reset(&task.MaxHold) }),
+		of(func(task *Task) bool { return reset(&task.Tries) }), of(func(task *Task) bool { return reset(&task.Do) }),
+		of(func(task *Task) bool { return reset(&task.Force) }))
 }
 
 // reset sets a field to its zero value. It returns false if the field had this value already.

@@ -15,9 +15,9 @@ import (
 // store is what the locks protect: counters, which holders read, and later write back one higher. Each name has two of
 // them. One is guarded by fencing tokens. The other is not, and its holders only check that their lease is still valid.
 type store struct {
-	guard    *fencing.MemoryGuard
-	counters map[register]int
-	changes  []porcupine.Operation
+	guard      *fencing.MemoryGuard
+	counters   map[register]int
+	increments []porcupine.Operation
 }
 
 type register struct {
@@ -26,49 +26,49 @@ type register struct {
 	fenced bool
 }
 
-// change is a read and the write that follows.
-type change struct {
-	*stay
-	reg register
-	at  time.Duration
-	saw int
+// increment is a read and the write that follows.
+type increment struct {
+	*acquisition
+	reg   register
+	at    time.Duration
+	value int
 }
 
-// read begins to change a register. It returns false if the store refuses this.
-func (h *History) read(s *stay, fenced bool) (change, bool) {
+// beginIncrement begins to change a register. It returns false if the store refuses this.
+func (h *History) beginIncrement(a *acquisition, fenced bool) (increment, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := change{stay: s, reg: register{name: s.lock.Names[0], fenced: fenced}, at: h.now()}
+	inc := increment{acquisition: a, reg: register{name: a.lock.Names[0], fenced: fenced}, at: h.now()}
 	if !fenced {
-		c.reg.kind = family(s.lock.Kind)
+		inc.reg.kind = keyFamily(a.lock.Kind)
 	}
-	c.saw = h.store.counters[c.reg]
-	return c, h.admits(c)
+	inc.value = h.store.counters[inc.reg]
+	return inc, h.admits(inc)
 }
 
-// write ends the change, unless the store refuses this.
-func (h *History) write(c change) {
+// commitIncrement ends the change, unless the store refuses this.
+func (h *History) commitIncrement(inc increment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.admits(c) {
+	if !h.admits(inc) {
 		return
 	}
-	h.store.counters[c.reg] = c.saw + 1
-	h.store.changes = append(h.store.changes, porcupine.Operation{
-		ClientId: c.client, Input: c.reg, Output: c.saw, Call: int64(c.at), Return: int64(h.now()),
+	h.store.counters[inc.reg] = inc.value + 1
+	h.store.increments = append(h.store.increments, porcupine.Operation{
+		ClientId: inc.client, Input: inc.reg, Output: inc.value, Call: int64(inc.at), Return: int64(h.now()),
 	})
 }
 
 // admits asks the guard. If the register has none, it asks whether the lease is still valid. The caller holds mu.
-func (h *History) admits(c change) bool {
-	if c.reg.fenced {
-		return h.store.guard.Check(context.Background(), c.reg.name, c.token) == nil
+func (h *History) admits(inc increment) bool {
+	if inc.reg.fenced {
+		return h.store.guard.Check(context.Background(), inc.reg.name, inc.token) == nil
 	}
-	return c.lease.Validity() > 0 && !c.unprotected
+	return inc.lease.Validity() > 0 && !inc.unprotected
 }
 
-// counting is the model of the registers: every change has read what the one before it wrote.
-var counting = porcupine.Model{
+// counterModel is the model of the registers: every change has read what the one before it wrote.
+var counterModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) (parts [][]porcupine.Operation) {
 		by := map[register]int{}
 		for _, o := range history {
@@ -91,13 +91,13 @@ var counting = porcupine.Model{
 
 // checkStore checks that the changes of each register could have been made one after the other.
 func (h *History) checkStore() {
-	if !porcupine.CheckOperations(counting, h.store.changes) {
-		h.wrong("a counter was changed by two holders at a time")
+	if !porcupine.CheckOperations(counterModel, h.store.increments) {
+		h.violatef("a counter was changed by two holders at a time")
 	}
 }
 
 // Visualize writes an HTML page with the changes of the store.
 func (h *History) Visualize(w io.Writer) error {
-	_, info := porcupine.CheckOperationsVerbose(counting, slices.Clone(h.store.changes), time.Second)
-	return porcupine.Visualize(counting, info, w)
+	_, info := porcupine.CheckOperationsVerbose(counterModel, slices.Clone(h.store.increments), time.Second)
+	return porcupine.Visualize(counterModel, info, w)
 }

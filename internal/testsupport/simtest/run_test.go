@@ -39,10 +39,10 @@ func TestSimulation(t *testing.T) {
 				if failed.Load() {
 					return
 				}
-				p := simtest.Draw(kind, seed+i)
-				if h := simtest.Run(t, p); len(h.Wrongs()) > 0 {
+				p := simtest.Generate(kind, seed+i)
+				if h := simtest.Run(t, p); len(h.Violations()) > 0 {
 					failed.Store(true)
-					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d", i+1, h.Wrongs()[0], kind, p.Seed)
+					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d", i+1, h.Violations()[0], kind, p.Seed)
 					explain(t, p, h)
 					return
 				}
@@ -55,10 +55,10 @@ func TestSimulation(t *testing.T) {
 func explain(t *testing.T, p *simtest.Plan, h *simtest.History) {
 	t.Helper()
 	if !*raw {
-		what, _, _ := strings.Cut(h.Wrongs()[0], ":")
+		what, _, _ := strings.Cut(h.Violations()[0], ":")
 		p = simtest.Shrink(p, func(p *simtest.Plan) bool {
-			wrongs := simtest.Run(t, p).Wrongs()
-			return len(wrongs) > 0 && strings.HasPrefix(wrongs[0], what+":")
+			violations := simtest.Run(t, p).Violations()
+			return len(violations) > 0 && strings.HasPrefix(violations[0], what+":")
 		})
 		h = simtest.Run(t, p)
 		var timeline strings.Builder
@@ -95,17 +95,17 @@ func save(dir string, p *simtest.Plan, h *simtest.History) error {
 }
 
 // If clocks differ by more than the drift allowance, leases are not safe. The checks must notice this.
-func TestClocksBeyondTheDriftAllowanceAreNoticed(t *testing.T) {
+func TestRun_DetectsExcessDrift(t *testing.T) {
 	for seed := range uint64(100) {
-		p := simtest.Draw("mutex", seed)
+		p := simtest.Generate("mutex", seed)
 		for i := range p.Clients {
 			p.Clients[i].Rate = 0.98
 		}
 		for i := range p.Rates {
 			p.Rates[i] = 1.02
 		}
-		for _, wrong := range simtest.Run(t, p).Wrongs() {
-			if strings.HasPrefix(wrong, "I1:") || strings.HasPrefix(wrong, "I4:") {
+		for _, violation := range simtest.Run(t, p).Violations() {
+			if strings.HasPrefix(violation, "I1:") || strings.HasPrefix(violation, "I4:") {
 				return
 			}
 		}
@@ -118,16 +118,16 @@ func FuzzSchedules(f *testing.F) {
 	for i := range simtest.Kinds {
 		f.Add(uint8(i), uint64(i), []byte{1, 2, 3})
 	}
-	f.Fuzz(func(t *testing.T, kind uint8, seed uint64, less []byte) {
-		p := simtest.Draw(simtest.Kinds[int(kind)%len(simtest.Kinds)], seed).Thin(less[:min(len(less), 16)])
-		for _, wrong := range simtest.Run(t, p).Wrongs() {
-			t.Error(wrong)
+	f.Fuzz(func(t *testing.T, kind uint8, seed uint64, choice []byte) {
+		p := simtest.Generate(simtest.Kinds[int(kind)%len(simtest.Kinds)], seed).Reduce(choice[:min(len(choice), 16)])
+		for _, violation := range simtest.Run(t, p).Violations() {
+			t.Error(violation)
 		}
 	})
 }
 
 // These schedules have once found a fault. They are kept as data, as a seed gives another schedule when Draw changes.
-func TestSchedulesThatOnceFailed(t *testing.T) {
+func TestRun_Regressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d schedules, %v", len(files), err)
@@ -143,8 +143,8 @@ func TestSchedulesThatOnceFailed(t *testing.T) {
 				t.Fatal(err)
 			}
 			h := simtest.Run(t, &p)
-			for _, wrong := range h.Wrongs() {
-				t.Error(wrong)
+			for _, violation := range h.Violations() {
+				t.Error(violation)
 			}
 		})
 	}
@@ -152,14 +152,14 @@ func TestSchedulesThatOnceFailed(t *testing.T) {
 
 // The same seed gives the same schedule. There are a few exceptions: if two things happen to a client at the same
 // nanosecond, their order is random.
-func TestOneSeedIsOneSchedule(t *testing.T) {
+func TestRun_Deterministic(t *testing.T) {
 	const each = 10
 	var differences []string
 	for _, kind := range simtest.Kinds {
 		for seed := range uint64(each) {
 			var runs [2]strings.Builder
 			for i := range runs {
-				simtest.Run(t, simtest.Draw(kind, seed)).Print(&runs[i])
+				simtest.Run(t, simtest.Generate(kind, seed)).Print(&runs[i])
 			}
 			if a, b := runs[0].String(), runs[1].String(); a != b {
 				differences = append(differences, fmt.Sprintf("%s, seed %d: two runs differ:\n%s", kind, seed, difference(a, b)))

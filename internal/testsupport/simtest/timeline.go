@@ -22,28 +22,28 @@ func (h *History) Print(w io.Writer) {
 	p := printer{h, map[string]string{}}
 	events := slices.Clone(h.events)
 	for _, f := range h.plan.Faults {
-		events = append(events, event{at: f.At, client: -1, words: f.String()})
+		events = append(events, event{at: f.At, client: -1, text: f.String()})
 	}
 	slices.SortStableFunc(events, func(a, b event) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.client, b.client), cmp.Compare(a.caller, b.caller), cmp.Compare(a.node, b.node), order(a.aside, b.aside))
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.client, b.client), cmp.Compare(a.caller, b.caller), cmp.Compare(a.node, b.node), compareBool(a.async, b.async))
 	})
 	for _, e := range events {
-		who, words := "", e.words
+		who, text := "", e.text
 		switch {
 		case e.op != nil:
-			who, words = fmt.Sprintf("c%d → n%d", e.client+1, e.node+1), p.asked(e.op)+": "+p.answer(e.vote)
+			who, text = fmt.Sprintf("c%d → n%d", e.client+1, e.node+1), p.formatOp(e.op)+": "+p.formatVote(e.vote)
 		case e.client >= 0:
 			who = fmt.Sprintf("c%d.%d", e.client+1, e.caller+1)
 		}
 		for id, name := range p.names {
-			words = strings.ReplaceAll(words, id, name)
+			text = strings.ReplaceAll(text, id, name)
 		}
-		_, _ = fmt.Fprintf(w, "%14v  %-8s %s\n", e.at, who, words)
+		_, _ = fmt.Fprintf(w, "%14v  %-8s %s\n", e.at, who, text)
 	}
 }
 
-// order puts false before true.
-func order(a, b bool) int {
+// compareBool puts false before true.
+func compareBool(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -54,8 +54,8 @@ func order(a, b bool) int {
 	}
 }
 
-// name returns the short name of a holder.
-func (p *printer) name(id string) string {
+// alias returns the short alias of a holder.
+func (p *printer) alias(id string) string {
 	if id == "" {
 		return "others"
 	}
@@ -65,51 +65,51 @@ func (p *printer) name(id string) string {
 	return p.names[id]
 }
 
-// number returns a token or ticket, counted from the start of the run.
-func (p *printer) number(n int64) int64 { return n - p.start.UnixMicro() }
+// sinceStart returns a token or ticket, counted from the start of the run.
+func (p *printer) sinceStart(n int64) int64 { return n - p.start.UnixMicro() }
 
-// asked returns an operation in words.
-func (p *printer) asked(op *node.Op) string {
-	words := op.Kind.String()
+// formatOp returns an operation in words.
+func (p *printer) formatOp(op *node.Op) string {
+	text := op.Kind.String()
 	if op.Holder != "" {
-		words += " " + p.name(op.Holder)
+		text += " " + p.alias(op.Holder)
 	}
 	if op.Kind == node.Extend || op.Kind == node.Repair {
-		words += fmt.Sprint(" by ", op.TTL)
+		text += fmt.Sprint(" by ", op.TTL)
 	}
 	if t := op.Ticket; t != nil {
-		words += " for ticket " + p.name(t.Waiter)
+		text += " for ticket " + p.alias(t.Waiter)
 		if t.Number > 0 {
-			words += fmt.Sprint(" #", p.number(t.Number))
+			text += fmt.Sprint(" #", p.sinceStart(t.Number))
 		}
 		if t.Settled {
-			words += " settled"
+			text += " settled"
 		}
 	}
-	return words
+	return text
 }
 
-// answer returns a vote in words.
-func (p *printer) answer(v node.Vote) string {
-	words := v.Verdict.String()
+// formatVote returns a vote in words.
+func (p *printer) formatVote(v node.Vote) string {
+	text := v.Verdict.String()
 	switch {
 	case v.Reason == node.Held:
-		words = fmt.Sprintf("held by %s for %v", p.name(v.Holder), v.TTL)
+		text = fmt.Sprintf("held by %s for %v", p.alias(v.Holder), v.TTL)
 	case v.Verdict == node.Refused:
-		words = [...]string{node.Missing: "has nothing", node.Tombstoned: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
+		text = [...]string{node.Missing: "has nothing", node.Tombstoned: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
 	case v.Restart != nil && v.Restart.Page == nil:
 		_, state, _ := strings.Cut(string(v.Restart.Record), " ")
-		words = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Restart.Remaining)
+		text = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Restart.Remaining)
 	case v.Err != nil:
-		words = v.Err.Error()
+		text = v.Err.Error()
 	}
 	if v.Number > 0 {
-		words += fmt.Sprint(", number ", p.number(v.Number))
+		text += fmt.Sprint(", number ", p.sinceStart(v.Number))
 	}
 	if v.Ticket > 0 {
-		words += fmt.Sprintf(", #%d is at place %d", p.number(v.Ticket), v.Position)
+		text += fmt.Sprintf(", #%d is at place %d", p.sinceStart(v.Ticket), v.Position)
 	}
-	return words
+	return text
 }
 
 // String returns the lock's name.
@@ -125,15 +125,15 @@ func (l Lock) String() string {
 }
 
 // String returns what the caller wants.
-func (v *Visit) String() string {
+func (task *Task) String() string {
 	wait, extends := "tries once", ""
-	if v.Wait > 0 {
-		wait = fmt.Sprintf("waits for %v", v.Wait)
+	if task.Wait > 0 {
+		wait = fmt.Sprintf("waits for %v", task.Wait)
 	}
-	if v.Extend {
+	if task.Extend {
 		extends = ", extends it"
 	}
-	return fmt.Sprintf("%v for %v%s, %s", v.Lock, v.TTL, extends, wait)
+	return fmt.Sprintf("%v for %v%s, %s", task.Lock, task.TTL, extends, wait)
 }
 
 // String returns what happens, and to whom.

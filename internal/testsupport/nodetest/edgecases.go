@@ -18,19 +18,19 @@ func Table(t *testing.T, n node.Node) {
 	now := time.Now().UnixMicro()
 	ahead := now + time.Hour.Microseconds()
 	acquire := func(holder string) *node.Op {
-		return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: long, Floor: now, CounterTTL: long}
+		return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: longTTL, Floor: now, CounterTTL: longTTL}
 	}
 	held := func(v node.Vote) bool {
-		return v.Verdict == node.Refused && v.Reason == node.Held && v.Holder == "a" && v.TTL > long-time.Minute && v.TTL <= long
+		return v.Verdict == node.Refused && v.Reason == node.Held && v.Holder == "a" && v.TTL > longTTL-time.Minute && v.TTL <= longTTL
 	}
 	refused := func(why node.Reason) func(v node.Vote) bool {
 		return func(v node.Vote) bool { return v.Verdict == node.Refused && v.Reason == why }
 	}
 	permit := func(kind node.Kind, holder string, slot int) *node.Op {
-		return &node.Op{Kind: kind, Primitive: node.Semaphore, Keys: []node.Keys{keys.For(node.Semaphore)}, Permits: 2, Slot: slot, Exact: true, Holder: holder, TTL: long, CounterTTL: long}
+		return &node.Op{Kind: kind, Primitive: node.Semaphore, Keys: []node.Keys{keys.For(node.Semaphore)}, Permits: 2, Slot: slot, Exact: true, Holder: holder, TTL: longTTL, CounterTTL: longTTL}
 	}
 	reader := func(kind node.Kind, holder string, number int64) *node.Op {
-		return &node.Op{Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder, TTL: long, Floor: now, Token: ahead + number, CounterTTL: long}
+		return &node.Op{Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder, TTL: longTTL, Floor: now, Token: ahead + number, CounterTTL: longTTL}
 	}
 	granted := func(v node.Vote) bool { return v.Verdict == node.Granted }
 	drew := func(number int64) func(v node.Vote) bool {
@@ -42,33 +42,33 @@ func Table(t *testing.T, n node.Node) {
 		ok   func(v node.Vote) bool
 	}{
 		{"verify of nothing", &node.Op{Kind: node.Verify, Keys: []node.Keys{keys}, Holder: "a"}, refused(node.Missing)},
-		{"extend of nothing", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: long, CounterTTL: long}, refused(node.Missing)},
-		{"raise of nothing", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: long}, refused(node.Missing)},
+		{"extend of nothing", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, CounterTTL: longTTL}, refused(node.Missing)},
+		{"raise of nothing", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: longTTL}, refused(node.Missing)},
 		{"release of nothing", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a"}, refused(node.Missing)},
 		{"the first number is the floor", acquire("a"), drew(now)},
 		{"a repeated acquire draws anew", acquire("a"), drew(now + 1)},
 		{"another holder", acquire("b"), held},
-		{"extend by another", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "b", TTL: long, CounterTTL: long}, held},
+		{"extend by another", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "b", TTL: longTTL, CounterTTL: longTTL}, held},
 		{"release by another", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "b"}, held},
-		{"raise to where it is", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 1, CounterTTL: long}, func(v node.Vote) bool {
+		{"raise to where it is", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 1, CounterTTL: longTTL}, func(v node.Vote) bool {
 			return v.Reason == node.Outbid && v.Number == now+1
 		}},
-		{"raise by one", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 2, CounterTTL: long}, granted},
-		{"raise to where it was", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: long}, refused(node.Outbid)},
-		{"extend with a higher token lifts the counter", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: long, Token: now + 10, CounterTTL: long}, granted},
-		{"extend with a lower token does not lower it", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: long, Token: now, CounterTTL: long}, granted},
+		{"raise by one", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 2, CounterTTL: longTTL}, granted},
+		{"raise to where it was", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: longTTL}, refused(node.Outbid)},
+		{"extend with a higher token lifts the counter", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now + 10, CounterTTL: longTTL}, granted},
+		{"extend with a lower token does not lower it", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, granted},
 		{"the next number", acquire("a"), drew(now + 11)},
-		{"a shorter extension", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: short, CounterTTL: long}, granted},
+		{"a shorter extension", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: shortTTL, CounterTTL: longTTL}, granted},
 		{"it shortened nothing", acquire("b"), held},
-		{"repair of what is there", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: long, Token: now, CounterTTL: long}, granted},
-		{"repair over another", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "b", TTL: long, Token: now, CounterTTL: long}, held},
-		{"release leaves no mark where it finds the lock", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: long}, granted},
+		{"repair of what is there", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, granted},
+		{"repair over another", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "b", TTL: longTTL, Token: now, CounterTTL: longTTL}, held},
+		{"release leaves no mark where it finds the lock", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: longTTL}, granted},
 		{"so the holder is not gone", acquire("a"), granted},
-		{"release that leaves a mark all the same", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: long, ForceTombstone: true}, granted},
+		{"release that leaves a mark all the same", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: longTTL, ForceTombstone: true}, granted},
 		{"a late acquire", acquire("a"), refused(node.Tombstoned)},
-		{"a late repair", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: long, Token: now, CounterTTL: long}, refused(node.Tombstoned)},
+		{"a late repair", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, refused(node.Tombstoned)},
 		{"a mark is one holder's", acquire("b"), granted},
-		{"release without the lock leaves a mark", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "c", TombstoneTTL: long}, refused(node.Held)},
+		{"release without the lock leaves a mark", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "c", TombstoneTTL: longTTL}, refused(node.Held)},
 		{"which counts", acquire("c"), refused(node.Tombstoned)},
 		{"a permit", permit(node.Acquire, "d", 1), granted},
 		{"an acquire moves it", permit(node.Acquire, "d", 0), granted},

@@ -7,8 +7,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// longLocks checks the index, copies and tombstones of one primitive. The node copies its own index after losing the lock.
-func longLocks(t *testing.T, n node.Node, p node.Primitive) {
+// checkLongLocks checks the index, copies and tombstones of one primitive. The node copies its own index after losing the lock.
+func checkLongLocks(t *testing.T, n node.Node, p node.Primitive) {
 	t.Helper()
 	guard := node.NewRestartGuard("long-"+p.String(), time.Second)
 	keys, _ := node.NewKeys("long", p.String()) // the name is valid
@@ -18,7 +18,7 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 			op.Permits, op.Slot = 3, 2
 		}
 		if kind == node.Repair {
-			op.TTL = long
+			op.TTL = longTTL
 		}
 		return Ask(n, op)
 	}
@@ -39,7 +39,7 @@ func longLocks(t *testing.T, n node.Node, p node.Primitive) {
 	step(node.Release, false)
 	Ask(n, &node.Op{Kind: node.CopyLong, Guard: guard, Expected: record + "0", Page: page})
 	want("after a copy for another record", 0, 1)
-	reloaded := node.Op{Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2, Exact: true, TTL: long}
+	reloaded := node.Op{Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2, Exact: true, TTL: longTTL}
 	if p == node.Semaphore {
 		Ask(n, new(reloaded))
 	}

@@ -1,0 +1,67 @@
+package nodetest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// Memory checks when a node votes that may have forgotten locks. evict makes it lose a key.
+func Memory(t *testing.T, n node.Node, evict func(key string)) {
+	t.Helper()
+	guard := node.NewRestartGuard("memory", longTTL)
+	keys, err := node.NewKeys("memory", "x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	resolve := func(seen node.Record, remaining time.Duration) *node.RestartState {
+		return Ask(n, &node.Op{Kind: node.Check, Guard: guard, Expected: seen, TTL: remaining, Floor: time.Now().UnixMicro()}).Restart
+	}
+	for p := node.Mutex; p <= node.Writer; p++ {
+		checkLongLocks(t, n, p)
+		ask := func(kind node.Kind, g *node.RestartGuard, lifetime time.Duration) node.Vote {
+			op := &node.Op{Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a", TTL: shortTTL, Permits: 1, Guard: g, Lifetime: lifetime, CounterTTL: longTTL}
+			op.Floor = time.Now().UnixMicro()
+			return Ask(n, op)
+		}
+		want := func(what string, ok bool) {
+			t.Helper()
+			if !ok {
+				t.Errorf("%v: not %s", p, what)
+			}
+		}
+		vote := ask(node.Acquire, guard, shortTTL)
+		want("silent without a record", vote.Verdict == node.Unknown && vote.Reason == node.Quarantined && vote.TTL > longTTL-time.Minute && vote.TTL <= longTTL)
+		want("new for a client that has met nobody", vote.Unresolved && vote.VotesSoon == (p == node.Mutex))
+		want("there for a client without the guard", ask(node.Acquire, nil, 0).Verdict == node.Granted)
+		guard.ObserveVote(node.Vote{Verdict: node.Refused})
+		for _, kind := range []node.Kind{node.Verify, node.Extend, node.Repair, node.Release} {
+			want("there for a "+kind.String(), ask(kind, nil, 0).Verdict == node.Granted)
+		}
+
+		seen := resolve("", 0).Record
+		want("silent by its record", !seen.Votes() && seen.Unresolved() && seen.IsNew() == vote.VotesSoon)
+		want("told by another record", resolve(seen+"0", longTTL/2).Record == seen)
+		resolved := resolve(seen, longTTL/2)
+		want("told", !resolved.Record.Votes() && !resolved.Record.Unresolved() && resolved.Remaining > 0 && resolved.Remaining <= longTTL/2)
+		vote = ask(node.Acquire, guard, shortTTL)
+		want("silent for as long as it was told", vote.Reason == node.Quarantined && !vote.Unresolved && vote.TTL > 0 && vote.TTL <= longTTL/2)
+		want("let in", resolve(resolved.Record, 0).Record.Votes())
+		want("let in once", resolve(resolved.Record, shortTTL).Record.Votes())
+
+		for kind, lifetime := range map[node.Kind]time.Duration{node.Acquire: longTTL, node.Extend: 2 * longTTL, node.Repair: 3 * longTTL} {
+			resolve("", 0) // nobody knows what else was granted
+			want("there for everybody", ask(node.Acquire, guard, 0).Verdict == node.Granted)
+			want("there for a "+kind.String(), ask(kind, guard, lifetime).Verdict == node.Granted)
+			remaining := resolve("", 0).Remaining
+			want("aware of how long what it granted can last", remaining > lifetime-time.Minute && remaining <= lifetime+time.Second)
+			ask(node.Release, nil, 0)
+			evict(guard.Horizon)
+		}
+		want("the same master", strings.HasPrefix(string(seen), string(resolve("", 0).Record)+" "))
+		evict(guard.Record)
+		evict(guard.Horizon)
+	}
+}

@@ -1,0 +1,86 @@
+package simtest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// drainTime is how long it takes after the last mishap until nothing is under way. By then, late messages have arrived,
+// and withdrawals that failed were repeated.
+const drainTime = maxDelay + 10*defaultNodeTimeout
+
+// finish waits until faults and mishaps have ended, and checks that nothing is left (I5). First it checks the leases
+// that were given up. Then it closes all clients and checks everything.
+func (sim *simulation) finish() {
+	sim.lossStopped.Store(true)
+	end := sim.now()
+	for _, f := range sim.plan.Faults {
+		if f.Kind != Kill {
+			end = max(end, f.At+f.For)
+		}
+	}
+	time.Sleep(end - sim.now())
+	if sim.plan.Guard {
+		sim.checkBystander()
+	}
+	time.Sleep(end - sim.now() + drainTime)
+	sim.checkReleased()
+	for _, c := range sim.clients {
+		_ = c.Close()
+	}
+	time.Sleep(max(sim.plan.longestTTL(-1), sim.plan.largestMaxTTL()) + 2*node.TicketTTL)
+	sim.checkEmpty()
+}
+
+// checkReleased checks that no master has anything of a lost attempt or of a lease that is over. Some cases do not count,
+// as the lock simply expires. If a call comes later than its TTL, the mark of its withdrawal is gone. And if the master
+// could not be reached after the TTL, nobody has withdrawn a late call. All of them break the assumption "Releases
+// arrive".
+func (h *History) checkReleased() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	tooLate := map[string]bool{}
+	for _, e := range h.events {
+		if e.op != nil && e.transit >= e.op.TTL && e.op.TTL > 0 {
+			tooLate[e.op.Holder] = true
+		}
+	}
+	for _, e := range h.events {
+		if e.op == nil || e.vote.Verdict != node.Granted || e.op.Kind != node.Acquire && e.op.Kind != node.Repair {
+			continue
+		}
+		a := h.byHolder[e.op.Holder]
+		mine := a.lease != nil && a.lease.Holder() == e.op.Holder
+		if mine && a.handover != nil && !h.releasesPredecessor(a.handover.to) {
+			continue // a detached lock stays until it expires
+		}
+		if mine && (a.ended == 0 || a.ended > h.now()-expirySlack) || tooLate[e.op.Holder] || h.plan.faultEnd(e.at-e.transit+e.op.TTL, e.client, e.node, Stop, Wipe, Freeze, Cut, Pause, Kill) > 0 {
+			continue
+		}
+		if slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.node == e.node && e.at-e.transit <= w.at && w.at <= e.at }) {
+			continue // the master lost the tombstone while the call was in flight
+		}
+		if c := h.plan.Clients[e.client]; c.CloseAt > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || c.CloseTimeout > 0) {
+			continue // what it could not withdraw in time expires
+		}
+		if h.net.hasLease(e.node, a.lock, e.op.Holder) {
+			h.violatef("I5: n%d has %v for %s of %v, who is gone", e.node+1, a.lock, e.op.Holder, a)
+		}
+	}
+}
+
+// checkEmpty checks that masters have only fencing counters and the record of the restart guard.
+func (h *History) checkEmpty() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, m := range h.net.masters {
+		for _, key := range m.Keys() {
+			if !strings.Contains(key, ":redlock:fence") && !strings.HasPrefix(key, node.RecordKey("lock")) {
+				h.violatef("I5: %v is left on %v", key, m)
+			}
+		}
+	}
+}

@@ -1,0 +1,185 @@
+package simtest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// recordTicket notes what a master knows about a ticket. The caller holds mu.
+func (h *History) recordTicket(master int, op *node.Op, v node.Vote) {
+	if op.Kind == node.Acquire {
+		h.byWaiter[op.Ticket.Waiter] = h.byTTL[op.TTL]
+	}
+	a := h.byWaiter[op.Ticket.Waiter]
+	if a == nil || op.Kind != node.Enqueue || !op.Ticket.Settled || v.Verdict != node.Granted {
+		return
+	}
+	a.settledOn[master] = true
+	masters := 0
+	for _, settled := range a.settledOn {
+		if settled {
+			masters++
+		}
+	}
+	if a.settled == 0 && masters >= h.plan.quorumOf(a.client) {
+		a.settled = h.now()
+	}
+}
+
+// checkOrder checks that a lock that is granted in order did not pass over anybody who was there first and still waits
+// (I8). The caller holds mu.
+func (h *History) checkOrder(a *acquisition) {
+	if !a.lock.isFIFO() || h.plan.Loss > 0 {
+		return
+	}
+	taken, ahead := 0, 0
+	for _, o := range h.acquisitions {
+		switch {
+		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits: // not every slot is for both
+		case o.isHeld():
+			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot that s cannot have
+				taken++
+			}
+		case o.isWaiting() && o.settled != 0 && o.settled < a.called && h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
+			ahead++
+			if o.lock.excludes(a.lock) {
+				h.violatef("I8: %v has %v, and %v waits for %v since before", a, a.lock, o, o.lock)
+			}
+		}
+	}
+	if a.lock.Kind == node.Semaphore && ahead > 0 && taken+ahead > a.lock.Permits {
+		h.violatef("I8: %v has one of %v, %d have one, and %d wait since before", a, a.lock, taken, ahead)
+	}
+}
+
+// checkProgress checks that the caller did not wait for long while the lock was free and nothing was in its way. The
+// caller holds mu.
+func (h *History) checkProgress(a *acquisition) {
+	outage, bound := h.outageUntil(), h.idleBound()
+	if outage > 0 {
+		bound = max(bound, maxBackoff)
+	}
+	if idle := h.now() - max(a.called, h.busyUntil(a), outage); idle > bound {
+		h.violatef("liveness: %v waited for %v, which was free for %v", a, a.lock, idle)
+	}
+}
+
+// busyUntil returns until when others held what s wants, or a part of it. The caller holds mu.
+func (h *History) busyUntil(a *acquisition) (until time.Duration) {
+	if a.isReader() {
+		return h.writersUntil(a)
+	}
+	var holds []*acquisition
+	for _, o := range h.acquisitions {
+		if o != a && o.granted != 0 && (o.lock.sharesKeys(a.lock) || o.lock.Kind == node.Mutex && a.lock.Kind == node.Mutex) {
+			holds = append(holds, o) // of other groups too, as somebody who waits for both may come first
+		}
+	}
+	permits := 1
+	if a.lock.Kind == node.Semaphore {
+		permits = a.lock.Permits
+	}
+	now := h.now()
+	for _, at := range holds {
+		end := at.heldUntil(now)
+		taken := 0
+		for _, o := range holds {
+			if o.granted < end && end <= o.heldUntil(now) {
+				taken++
+			}
+		}
+		if taken >= permits {
+			until = max(until, end)
+		}
+	}
+	return until
+}
+
+// heldUntil returns until when s kept the lock from others, as far as we know.
+func (a *acquisition) heldUntil(now time.Duration) time.Duration {
+	if a.free == 0 || a.free > now {
+		return now
+	}
+	return a.free
+}
+
+// writersUntil returns until when writers kept the reader out, because they had the lock or waited for it. The caller holds
+// mu.
+func (h *History) writersUntil(a *acquisition) (until time.Duration) {
+	for _, o := range h.acquisitions {
+		switch {
+		case o.isReader() || !o.lock.sharesKeys(a.lock):
+		case o.isWaiting():
+			return h.now()
+		case o.refused != 0:
+			until = max(until, o.refused)
+		default:
+			until = max(until, o.heldUntil(h.now()))
+		}
+	}
+	return until
+}
+
+// outageUntil returns until when a client could not reach a majority, or may have left something that it could not
+// withdraw. The caller holds mu.
+func (h *History) outageUntil() (until time.Duration) {
+	now := h.now()
+	for i := range h.plan.Clients {
+		since, reaches := h.plan.quorumSince(i, now)
+		if !reaches {
+			return now
+		}
+		if since > 0 {
+			until = max(until, min(now, since+h.plan.longestTTL(i)))
+		}
+		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) { // what it could not release stays
+			until = max(until, min(now, c.CloseAt+h.plan.longestTTL(i)))
+		}
+	}
+	return until
+}
+
+// idleBound returns how long a lock may be free while somebody waits for it. Usually this is the time of a few messages. If
+// messages do not come, or callers want different things, it takes until a waiter looks again. After a mishap or a
+// fault, it takes until a ticket has died that nobody removes.
+func (h *History) idleBound() time.Duration {
+	lossy, faulty := h.plan.Loss > 0, slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.At < h.now() })
+	troubled := lossy || faulty
+	switch {
+	case h.plan.Clients[0].Latency > 500*ms: // see distant: the acquire, the raise, and their confirmations
+		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
+	case h.plan.Loss > 0.05: // attempts fail in a row, as in an outage
+		return maxBackoff + node.TicketTTL
+	case lossy != faulty && h.plan.Nodes > 2: // only a minority has a ticket that nobody removes
+		return 2300 * time.Millisecond
+	case troubled:
+		return node.TicketTTL + maxDelay
+	case h.plan.needsPolling():
+		return time.Second
+	case h.plan.Nodes%2 == 0 || h.plan.changesMembership(): // a reservation on half of the masters has to expire first
+		return node.ReservationTTL + 80*time.Millisecond + 3*h.plan.Jitter
+	default:
+		return 80*time.Millisecond + 3*h.plan.Jitter
+	}
+}
+
+// needsPolling reports whether there are waiters that are not always woken when they could get the lock.
+func (p *Plan) needsPolling() bool {
+	var first Lock
+	for _, c := range p.Clients {
+		for _, task := range slices.Concat(c.Callers...) {
+			if len(task.Lock.Names) > 1 || task.Lock.Permits > 0 && first.Permits > 0 && task.Lock.Permits != first.Permits {
+				return true
+			}
+			if task.Lock.Permits > 0 {
+				first = task.Lock
+			}
+		}
+		if c.NoPubSub || len(c.Callers) > 2 { // a crowd takes longer
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,130 @@
+package simtest
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/redlock"
+)
+
+// checkExclusion checks that nobody else has a valid lease that this one excludes (I1), and that no semaphore has more
+// holders than permits (I2). The caller holds mu.
+func (h *History) checkExclusion(a *acquisition) {
+	if !a.isHeld() || a.unprotected {
+		return
+	}
+	holders, permits := 1, a.lock.Permits
+	for _, o := range h.acquisitions {
+		if o.unprotected {
+			continue
+		}
+		if o.minHoldApplies && h.now() < o.granted+o.minHold*98/100 && o.lock.excludes(a.lock) {
+			h.violatef("minimum hold: %v gets %v %v after %v, who wanted it taken for %v", a, a.lock, h.now()-o.granted, o, o.minHold)
+		}
+		if o == a || !o.isHeld() || !o.lock.sharesKeys(a.lock) {
+			continue
+		}
+		if o.lock.excludes(a.lock) {
+			h.violatef("I1: %v has %v, and so has %v for %v yet", a, a.lock, o, o.lease.Validity())
+		}
+		holders, permits = holders+1, max(permits, o.lock.Permits)
+	}
+	if a.lock.Kind == node.Semaphore && holders > permits {
+		h.violatef("I2: %v is one of %d holders of %v", a, holders, a.lock)
+	}
+}
+
+// checkToken checks that nobody else has the same token, and that the token is above earlier ones (I3). Earlier are
+// those that were given out before this call, and those of earlier leases that this one excludes. The caller holds mu.
+func (h *History) checkToken(a *acquisition) {
+	for _, o := range h.acquisitions {
+		switch {
+		case o == a || o.granted == 0 || !o.lock.sharesName(a.lock) || h.tokenMayFall(o):
+		case o.token == a.token:
+			h.violatef("I3: %v and %v have the token %d of %v", a, o, a.token, a.lock)
+		case o.token > a.token && (o.granted < a.called || o.lock.excludes(a.lock)):
+			h.violatef("I3: %v gets the token %d of %v, %v had %d before", a, a.token, a.lock, o, o.token)
+		}
+	}
+}
+
+// checkMajority checks that a majority of the masters has the lease. This must be so when it is granted, and until its
+// deadline, as nobody else may get the lock before (I4). The caller holds mu.
+func (h *History) checkMajority(a *acquisition) {
+	if has := h.countMasters(a); has < h.plan.quorumOf(a.client) {
+		h.violatef("I4: %v has %v, and %d of %d masters know", a, a.lock, has, h.plan.Nodes)
+	}
+}
+
+// countMasters returns how many masters have the lease, or had it until they were wiped. For a semaphore, only the same
+// slot counts. The caller holds mu.
+func (h *History) countMasters(a *acquisition) (masters int) {
+	wiped, by := 0, map[int]int{}
+	for i := range h.plan.Nodes {
+		switch {
+		case h.wipedSince(i, a.called):
+			wiped++
+		case h.net.hasLease(i, a.lock, a.lease.Holder()):
+			slot := 0
+			if slots := h.slots[a.lease.Holder()]; slots != nil {
+				slot = slots[i]
+			}
+			by[slot]++
+			masters = max(masters, by[slot])
+		}
+	}
+	return masters + wiped
+}
+
+// recordSlot notes which slot a master has given to a holder. The caller holds mu.
+func (h *History) recordSlot(master int, op *node.Op, v node.Vote) {
+	if h.slots[op.Holder] == nil {
+		h.slots[op.Holder] = make([]int, h.plan.Nodes)
+	}
+	switch op.Kind {
+	case node.Acquire:
+		h.slots[op.Holder][master] = v.Slot
+	case node.Repair:
+		h.slots[op.Holder][master] = op.Slot
+	default:
+	}
+}
+
+// checkLoss checks that a lease did not end before its deadline, and that a majority of the masters still had it then.
+// This does not apply to leases that were ended on purpose. If a master has forgotten its locks, a lease may end
+// earlier. The caller holds mu.
+func (h *History) checkLoss(a *acquisition, cause error) {
+	switch {
+	case a.forced:
+	case strings.Contains(cause.Error(), "its time ran out"), strings.Contains(cause.Error(), "the maximum hold"):
+		h.checkMajority(a)
+	case errors.Is(cause, redlock.ErrLeaseLost) && !slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.at >= a.called }):
+		h.violatef("I4: %v loses %v before its deadline, %d of %d masters have it: %v", a, a.lock, h.countMasters(a), h.plan.Nodes, cause)
+	}
+}
+
+// wipedSince reports whether a master was wiped since then. The caller holds mu.
+func (h *History) wipedSince(master int, since time.Duration) bool {
+	for _, w := range h.wipes {
+		if w.node == master && w.at >= since {
+			return true
+		}
+	}
+	return false
+}
+
+// checkErrorClass checks that an error says why the caller did not get its lock (I7). The caller holds mu.
+func (h *History) checkErrorClass(a *acquisition, err error) {
+	held, outage, closed := errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrNoQuorum), errors.Is(err, redlock.ErrClosed)
+	switch {
+	case !held && !outage && !closed || held && outage:
+		h.violatef("I7: %v is told neither of contention nor of an outage, or of both: %v", a, err)
+	case outage && h.plan.Loss == 0 && h.now()-a.called > 2*h.plan.timeout() && h.plan.keptQuorum(a.client, a.called-maxBackoff, h.now()):
+		h.violatef("I7: %v is told of an outage, and there was none: %v", a, err)
+	case held && h.now()-a.called > 2*time.Second && h.plan.isolated(a.client, a.called-h.plan.timeout(), h.now()):
+		h.violatef("I7: %v is told of contention in an outage: %v", a, err)
+	}
+}

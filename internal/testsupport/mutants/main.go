@@ -1,7 +1,7 @@
-// Command mutants shows whether the tests find faults. It puts one fault at a time into a copy of the source, and runs
-// what must find it: a number of schedules of every kind of the simulation, or one test. Run it in the module's root.
+// Command mutants runs the mutation tests. It injects one bug at a time through a build overlay and runs the test or
+// the simulated schedules that must detect it. It must be run from the module root.
 //
-// If the source has changed at the place of a fault, the run ends. Then write the fault anew in table.go.
+// It exits with status 1 if a mutant survives or if an entry of table.go no longer matches the source.
 package main
 
 import (
@@ -20,15 +20,15 @@ import (
 	"time"
 )
 
-// mutant is one deliberate fault.
+// A mutant is a deliberate bug, expressed as a text replacement.
 type mutant struct {
 	name     string
 	file     string
-	old, new string // old must be in the file exactly once
+	old, new string // old must occur exactly once in file
 	detector detector
 }
 
-// detector is what must find a fault: this many schedules of every kind, or a test of a package.
+// A detector is what must fail for a mutant: a number of simulated schedules, or tests of a package.
 type detector struct {
 	schedules    int
 	kind         string // of the schedules; "": every kind
@@ -41,7 +41,7 @@ func schedulesOf(kind string, n int) detector { return detector{schedules: n, ki
 
 func test(pkg, name string) detector { return detector{pkg: pkg, pattern: "^" + name + "$"} }
 
-// String says what the finder is.
+// String describes the detector for the report.
 func (d detector) String() string {
 	if d.schedules > 0 {
 		return fmt.Sprintf("%d schedules of %s", d.schedules, cmp.Or(d.kind, "every kind"))
@@ -84,13 +84,13 @@ func main() {
 	}
 }
 
-// What the simulation prints for a schedule that fails, and go test for a test.
+// Patterns of failures in the output of go test.
 var (
 	scheduleFailure = regexp.MustCompile(`TestSimulation/(\w+) [^\n]*\n\s+\S+ schedule (\d+): ([^\n]*)`)
 	testFailure     = regexp.MustCompile(`--- FAIL: (\w+)`)
 )
 
-// run returns what found the fault, or "" if nothing did.
+// run tests the mutant and describes the resulting failure. It returns "" if the mutant survives.
 func (m mutant) run(seed uint64) (string, error) {
 	dir, err := os.MkdirTemp("", "mutant")
 	if err != nil {
@@ -121,7 +121,7 @@ func (m mutant) run(seed uint64) (string, error) {
 	return "", fmt.Errorf("%v did not run: %w\n%s", m.detector, err, out)
 }
 
-// writeOverlay writes the file with the fault into dir. It returns the overlay that replaces the real file by it.
+// writeOverlay writes the mutated file to dir and returns the path of a build overlay that substitutes it.
 func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 	source, err := os.ReadFile(m.file)
 	if err != nil {

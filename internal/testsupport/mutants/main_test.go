@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-// If a change moves the place of a fault, write this fault anew in table.go.
+// A failure means that an entry of table.go must be updated to match the source.
 func TestMutants_MatchSource(t *testing.T) {
 	t.Chdir("../../..")
 	for _, m := range mutants {

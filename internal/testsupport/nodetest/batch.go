@@ -8,8 +8,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Batches checks that batching changes no result. send gives random mutex operations to p.A in batches, and returns
-// their votes. p.B runs the same operations one by one, with the general scripts.
+// Batches checks that batching changes no result. The send function must run random mutex operations on p.A as a batch
+// and return their votes; p.B runs them one by one with the general scripts.
 func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint64, steps int) {
 	t.Helper()
 	a, b := listen(t, p.A), listen(t, p.B)
@@ -27,7 +27,7 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 		ops := s.nextBatch(p.Now())
 		for i, va := range send(ops) {
 			general := *ops[i]
-			general.ForceTombstone = true // has no effect without Mark, but is never batched
+			general.ForceTombstone = true // prevents batching, and has no other effect without TombstoneTTL
 			vb := Ask(p.B, &general)
 			if problem := diffVotes(ops[i], va, vb); problem != "" {
 				t.Fatalf("seed %d, step %d: %s\n%+v\nbatch: %+v\nalone: %+v", seed, step, problem, *ops[i], va, vb)
@@ -44,7 +44,7 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 	}
 }
 
-// nextBatch returns acquires and releases of mutexes, most of which can be batched.
+// nextBatch returns mutex acquires and releases, most of which can be batched.
 func (s *sequence) nextBatch(now time.Time) []*node.Op {
 	ops := make([]*node.Op, 1+s.rng.IntN(2*numNames))
 	g := pick(s.rng, nil, guard, guard)

@@ -7,8 +7,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Table puts a fixed list of operations to one node, and checks every answer. These are edge cases that random
-// operations seldom hit.
+// Table checks the votes of n on a fixed sequence of edge cases that random operations rarely reach.
 func Table(t *testing.T, n node.Node) {
 	t.Helper()
 	keys, err := node.NewKeys("table", "x")

@@ -7,7 +7,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// checkLongLocks checks the index, copies and tombstones of one primitive. The node copies its own index after losing the lock.
+// checkLongLocks checks the long-lock index, copies and tombstones of one primitive. The node copies from its own index
+// after losing the lock.
 func checkLongLocks(t *testing.T, n node.Node, p node.Primitive) {
 	t.Helper()
 	guard := node.NewRestartGuard("long-"+p.String(), time.Second)

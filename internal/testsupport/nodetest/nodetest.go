@@ -1,5 +1,5 @@
-// Package nodetest checks that all kinds of node.Node behave the same: they give the same answers to the same
-// operations, and wake the same waiters.
+// Package nodetest is a conformance suite for implementations of [node.Node]. They must return the same votes for the
+// same operations and wake the same waiters.
 package nodetest
 
 import (
@@ -18,14 +18,14 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Ask puts op to n and waits for the answer.
+// Ask submits op to n and waits for the vote.
 func Ask(n node.Node, op *node.Op) node.Vote {
 	w := make(voteChan, 1)
 	n.Put(&node.Call{Op: op, To: w})
 	return <-w
 }
 
-// Serve serves n until end is called, or until the test ends. end returns what the node's Serve has returned.
+// Serve runs n.Serve until end is called or the test finishes. The end function returns its error.
 func Serve(tb testing.TB, n node.Node) (end func() error) {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -46,32 +46,31 @@ func (w voteChan) Reply(c *node.Call) {
 	w <- v
 }
 
-// Pair is two nodes that must behave the same. Their clocks show the same time, and move only in Pass.
+// A Pair is two nodes that must behave identically. Their clocks agree and advance only in Pass.
 type Pair struct {
 	A, B node.Node
 	// Now returns the time on the nodes' clocks.
 	Now func() time.Time
-	// Pass lets time pass, for both.
+	// Pass advances both clocks.
 	Pass func(d time.Duration)
-	// Forget makes both lose all keys.
+	// Forget deletes all keys from both nodes.
 	Forget func()
-	// Evict makes both lose one key.
+	// Evict deletes one key from both nodes.
 	Evict func(key string)
 }
 
-// The TTLs of the suite.
 const (
 	shortTTL = 400 * time.Millisecond
 	longTTL  = 10 * time.Minute
 )
 
-// Run puts random operations to both nodes. It compares every answer, and which waiters they wake.
+// Run submits the same random operations to both nodes and compares their votes and wake-ups.
 func Run(t *testing.T, p Pair, seed uint64, steps int) {
 	t.Helper()
 	t.Logf("seed %d", seed)
 	a, b := listen(t, p.A), listen(t, p.B)
 	s := newSequence(seed)
-	p.Forget()                  // otherwise a node that has written nothing would tell its age, which differs
+	p.Forget()                  // unused nodes would report their uptimes, which differ
 	first := s.checkOp(p.Now()) // like every client
 	Ask(p.A, first)
 	Ask(p.B, first)
@@ -101,12 +100,12 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 		compared[[2]string{op.Primitive.String() + " " + op.Kind.String(), va.Verdict.String()}]++
 	}
 	compareWakeups(t, p, a, b)
-	if steps >= 20_000 { // enough for everything to happen
+	if steps >= 20_000 { // enough to cover every outcome
 		requireCoverage(t, compared)
 	}
 }
 
-// requireCoverage reports what a long run should have seen, but has not.
+// requireCoverage fails the test for each combination of operation and verdict that never occurred.
 func requireCoverage(t *testing.T, compared map[[2]string]int) {
 	t.Helper()
 	for p := node.Mutex; p <= node.Writer; p++ {
@@ -122,13 +121,13 @@ func requireCoverage(t *testing.T, compared map[[2]string]int) {
 	}
 }
 
-// inbox are the messages that came over the channels.
+// An inbox collects the wake-up messages of one node.
 type inbox struct {
 	mu        sync.Mutex
-	byChannel map[string][]string // by channel
+	byChannel map[string][]string
 }
 
-// listen listens to all channels of the suite except the last, and waits until messages come.
+// listen subscribes to all channels but the last and waits until the subscriptions are active.
 func listen(t *testing.T, n node.Node) *inbox {
 	t.Helper()
 	c := &inbox{byChannel: map[string][]string{}}
@@ -141,7 +140,7 @@ func listen(t *testing.T, n node.Node) *inbox {
 		}, func(err error) {
 			select {
 			case ready <- err:
-			default: // a later change
+			default: // only the first state matters
 			}
 		}))
 		if err := <-ready; err != nil {
@@ -172,7 +171,7 @@ func (c *inbox) snapshot() map[string][]string {
 	return all
 }
 
-// compareWakeups waits until both nodes have woken the same waiters. If this does not happen, it fails.
+// compareWakeups fails the test unless both nodes eventually publish the same wake-ups.
 func compareWakeups(t *testing.T, p Pair, a, b *inbox) {
 	t.Helper()
 	for range 500 {
@@ -186,7 +185,7 @@ func compareWakeups(t *testing.T, p Pair, a, b *inbox) {
 	t.Fatalf("the calls differ\n%v: %q\n%v: %q", p.A, a.snapshot(), p.B, b.snapshot())
 }
 
-// diffVotes returns how two answers diffVotes.
+// diffVotes describes how two votes differ or are invalid. It returns "" if they are valid and equal.
 func diffVotes(op *node.Op, a, b node.Vote) string {
 	switch {
 	case (a.Err != nil || b.Err != nil) && a.Reason == 0:
@@ -215,7 +214,7 @@ func diffVotes(op *node.Op, a, b node.Vote) string {
 	return ""
 }
 
-// diffRestartStates returns how two masters' memories differ, apart from their ids.
+// diffRestartStates is like diffVotes for restart states. It ignores the server IDs.
 func diffRestartStates(a, b node.RestartState) string {
 	_, recordA, _ := strings.Cut(string(a.Record), " ")
 	_, recordB, _ := strings.Cut(string(b.Record), " ")

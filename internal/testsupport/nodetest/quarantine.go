@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Memory checks when a node votes that may have forgotten locks. evict makes it lose a key.
+// Memory checks the quarantine of a node that may have lost locks. The evict function must delete a key from n.
 func Memory(t *testing.T, n node.Node, evict func(key string)) {
 	t.Helper()
 	guard := node.NewRestartGuard("memory", longTTL)
@@ -52,7 +52,7 @@ func Memory(t *testing.T, n node.Node, evict func(key string)) {
 		want("let in once", resolve(resolved.Record, shortTTL).Record.Votes())
 
 		for kind, lifetime := range map[node.Kind]time.Duration{node.Acquire: longTTL, node.Extend: 2 * longTTL, node.Repair: 3 * longTTL} {
-			resolve("", 0) // nobody knows what else was granted
+			resolve("", 0) // earlier grants are unknown
 			want("there for everybody", ask(node.Acquire, guard, 0).Verdict == node.Granted)
 			want("there for a "+kind.String(), ask(kind, guard, lifetime).Verdict == node.Granted)
 			remaining := resolve("", 0).Remaining

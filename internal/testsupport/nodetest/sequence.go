@@ -8,10 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// channels of the waiters' clients. Nobody listens to the last one.
+// channels are the waiters' wake-up channels. The last has no subscriber.
 var channels = [...]string{"nodetest:1", "nodetest:2", "nodetest:nobody"}
 
-// guard is that of a client that has never met a master.
+// guard is the restart guard of a client that has not yet seen a vote.
 var guard = node.NewRestartGuard("conformance", shortTTL)
 
 const (
@@ -20,12 +20,12 @@ const (
 	maxPermits = 3
 )
 
-// sequence makes operations of a few holders and waiters on a few names, so that they often meet.
+// A sequence generates random operations. It uses few names, holders and waiters, so that conflicts are frequent.
 type sequence struct {
 	rng     *rand.Rand
 	keys    [numNames]node.Keys
 	token   int64             // the highest number seen
-	numbers [numWaiters]int64 // of the waiters' tickets, as a node last told them
+	numbers [numWaiters]int64 // each waiter's latest ticket number
 	records [2]node.Record    // of the two nodes, as last seen
 }
 
@@ -93,17 +93,17 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 	return op
 }
 
-// checkOp asks for the nodes' records, and may tell the nodes when they vote.
+// checkOp returns an operation that reads the restart record and may resolve or restart a quarantine.
 func (s *sequence) checkOp(now time.Time) *node.Op {
 	return &node.Op{Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL), Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0}
 }
 
-// clientTime is the time on a client's clock, which may differ from the nodes' clocks.
+// clientTime returns the reading of a possibly skewed client clock, in microseconds.
 func (s *sequence) clientTime(now time.Time) int64 {
 	return now.UnixMicro() + pick[int64](s.rng, 0, 0, 500_000, -500_000, 3_600_000_000, -3_600_000_000)
 }
 
-// forNodeB returns the operation for the second node. It is the same, but with the record that was seen there.
+// forNodeB returns op with the expected record replaced by that of the second node.
 func (s *sequence) forNodeB(op *node.Op) *node.Op {
 	if op.Expected == "" {
 		return op
@@ -113,7 +113,7 @@ func (s *sequence) forNodeB(op *node.Op) *node.Op {
 	return &twin
 }
 
-// fillRelease completes a fillRelease, of a lease or of a lost attempt.
+// fillRelease draws the fields of a release or rollback.
 func (s *sequence) fillRelease(op *node.Op, now time.Time) {
 	op.TombstoneTTL = pick(s.rng, 0, 0, shortTTL, longTTL)
 	op.ForceTombstone = s.rng.IntN(2) == 0
@@ -132,8 +132,7 @@ func (s *sequence) fillRelease(op *node.Op, now time.Time) {
 	}
 }
 
-// ticket returns the ticket of one of a few waiters. Each waiter is always fair or never, and always uses the same
-// channel.
+// ticket returns the ticket of a random waiter. A waiter's fairness and channel are fixed.
 func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 	i := s.rng.IntN(numWaiters)
 	t := &node.Ticket{
@@ -147,14 +146,13 @@ func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 	return t
 }
 
-// timeStep returns how much time passes. Often a hold, a ticket or a reservation ends just then, or a microsecond earlier
-// or later.
+// timeStep returns how far to advance the clocks. It favors the expiry boundaries of locks, tickets and reservations.
 func (s *sequence) timeStep() time.Duration {
 	d := pick(s.rng, node.ReservationTTL, shortTTL, node.TicketTTL, node.TicketTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
 	return d.Truncate(time.Microsecond) + time.Duration(s.rng.IntN(3)-1)*pick(s.rng, time.Microsecond, time.Millisecond)
 }
 
-// lockKeys returns one of the lockKeys. For a mutex, it may also be a group of two lockKeys, or of all.
+// lockKeys returns the keys of a random name or, for a mutex, of a nonempty set of names.
 func (s *sequence) lockKeys(p node.Primitive) (keys []node.Keys) {
 	if p != node.Mutex {
 		return []node.Keys{s.keys[s.rng.IntN(numNames)].For(p)}
@@ -179,8 +177,8 @@ func (s *sequence) anyKey() string {
 	}
 }
 
-// observeVote remembers the tickets' numbers, and keeps the tokens near the counters. They stay a second away from them, as
-// two nodes do not read their clocks at the same microsecond. Table tests the exact edge.
+// observeVote tracks ticket numbers and keeps tokens near the fencing counters. Tokens stay a second away, because two
+// nodes do not read their clocks in the same microsecond; Table covers the exact boundary.
 func (s *sequence) observeVote(op *node.Op, v node.Vote) {
 	s.token = max(s.token, v.Number)
 	if v.Ticket > 0 {

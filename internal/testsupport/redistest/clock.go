@@ -13,17 +13,15 @@ import (
 //go:embed testdata/clock.c
 var clockSource []byte
 
-// Clock is the wall clock of a server. It moves only in Set.
+// A Clock is the wall clock of a server. Only [Clock.Set] changes it.
 type Clock struct {
 	tb   testing.TB
 	file *os.File
 }
 
-// StartStill starts one server whose clock shows now and stands still. Keys expire by this clock. It needs a C
-// compiler.
+// StartStill starts a server whose wall clock, which governs key expiry, is stopped at now. It requires a C compiler.
 //
-// The server removes expired keys only when somebody asks for them. Otherwise Redis 8 would remove some a millisecond
-// too early.
+// Active expiration is disabled, because Redis 8 would remove some keys a millisecond early.
 func StartStill(tb testing.TB, now time.Time) (*Server, *Clock) {
 	tb.Helper()
 	Require(tb)

@@ -11,8 +11,8 @@ import (
 
 const clusterSlots = 16384
 
-// StartCluster starts n masters of one Redis Cluster, which share its slots evenly, and returns a client for it too.
-// The masters never take each other for dead. They end with the test.
+// StartCluster starts a Redis Cluster of n masters with evenly divided slots, and returns them with a client. Failure
+// detection is effectively disabled. The servers stop when the test finishes.
 func StartCluster(tb testing.TB, n int, args ...string) ([]*Server, *redis.ClusterClient) {
 	tb.Helper()
 	servers := Start(tb, n, append([]string{"--cluster-enabled", "yes", "--cluster-node-timeout", "3600000"}, args...)...)

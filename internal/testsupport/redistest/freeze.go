@@ -4,7 +4,7 @@ package redistest
 
 import "syscall"
 
-// Freeze stops the server with SIGSTOP. Its connections stay open, but it does not answer.
+// Freeze suspends the server with SIGSTOP. Its connections stay open, but it does not reply.
 func (s *Server) Freeze() {
 	if s.frozen.Swap(true) || s.cmd.Process.Signal(syscall.SIGSTOP) != nil {
 		return
@@ -13,7 +13,7 @@ func (s *Server) Freeze() {
 	_, _ = syscall.Wait4(s.cmd.Process.Pid, nil, syscall.WUNTRACED, nil)
 }
 
-// Thaw lets a frozen server go on.
+// Thaw resumes a server suspended by [Server.Freeze].
 func (s *Server) Thaw() {
 	if s.cmd != nil {
 		_ = s.cmd.Process.Signal(syscall.SIGCONT)

@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// Log is a text that can be read while others write to it.
+// A Log is a text buffer that is safe for concurrent use. The zero value is empty.
 type Log struct {
 	mu sync.Mutex
 	b  strings.Builder
 }
 
-// Write adds to the log.
+// Write appends p to the log. It never fails.
 func (l *Log) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

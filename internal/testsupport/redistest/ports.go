@@ -7,10 +7,8 @@ import (
 	"testing"
 )
 
-// Tests of several packages run at the same time, and a server that was killed must get its port back. So every process
-// has its own block of ports. They are below the ports that the system uses for connections. A process keeps a listener
-// on the first port of its block, so that no other process takes the block. The cluster bus uses the ports 10,000
-// above.
+// Packages are tested in parallel, and a killed server must get its port back, so each process reserves a block of
+// ports by listening on the first one. The blocks lie below the ephemeral range. The cluster bus uses port+10,000.
 const (
 	firstPort = 10_000
 	lastPort  = 20_000
@@ -24,7 +22,7 @@ var ports struct {
 	next  int // the offset to try next
 }
 
-// FreePort returns a port that nobody listens on, and that no other test process gets.
+// FreePort returns an unused port from the block reserved for this process. It is safe for concurrent use.
 func FreePort(tb testing.TB) string {
 	tb.Helper()
 	ports.mu.Lock()
@@ -46,7 +44,7 @@ func FreePort(tb testing.TB) string {
 	return ""
 }
 
-// tryListen returns nil if the port is taken.
+// tryListen returns nil if the port is in use.
 func tryListen(port int) net.Listener {
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
 	if err != nil {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// SlowProxy passes on everything to a server and back, after a delay. It does so even if the connection was closed in
-// the meantime.
+// A SlowProxy is a TCP proxy that delays traffic in both directions. Data in flight is delivered even if the sender has
+// closed its connection.
 type SlowProxy struct {
 	Addr string
 
 	mu      sync.Mutex
 	delay   time.Duration
-	pending *sync.WaitGroup // what was read since the delay was set
+	pending *sync.WaitGroup // undelivered chunks read since the last Set
 }
 
-// NewSlowProxy returns a proxy for the server at target, without a delay. It ends with the test.
+// NewSlowProxy starts a proxy to target, initially without delay. It stops when the test finishes.
 func NewSlowProxy(tb testing.TB, target string) *SlowProxy {
 	tb.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -57,7 +57,7 @@ func (p *SlowProxy) Set(d time.Duration) (deliver func()) {
 	return before.Wait
 }
 
-// forward copies after a delay. It delivers what it has read even if the other side has hung up.
+// forward copies one direction of a connection, delaying each chunk.
 func (p *SlowProxy) forward(to, from net.Conn) {
 	type chunk struct {
 		at      time.Time

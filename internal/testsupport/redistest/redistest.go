@@ -23,7 +23,7 @@ func Require(tb testing.TB) {
 	Tool(tb, "redis-server")
 }
 
-// Tool is Require for any program.
+// Tool is like [Require] for any program. Both also skip the test under -short.
 func Tool(tb testing.TB, name string) {
 	tb.Helper()
 	if testing.Short() {
@@ -34,8 +34,7 @@ func Tool(tb testing.TB, name string) {
 	}
 }
 
-// Missing skips the test because something is not installed. If REDLOCK_REQUIRE_REDIS is set, as in CI, the test fails
-// instead.
+// Missing skips the test for lack of a dependency, or fails it if REDLOCK_REQUIRE_REDIS is set, as in CI.
 func Missing(tb testing.TB, what string) {
 	tb.Helper()
 	if os.Getenv("REDLOCK_REQUIRE_REDIS") != "" {
@@ -47,18 +46,18 @@ func Missing(tb testing.TB, what string) {
 // Server is one redis-server process without persistence.
 type Server struct {
 	Addr string
-	DB   *redis.Client // for the test itself
+	DB   *redis.Client // for the test's own commands
 
 	tb      testing.TB
-	wrapper []string // in front of the server's own arguments, such as ip netns exec
+	wrapper []string // command prefix, such as "ip netns exec NAME"
 	args    []string
 	cmd     *exec.Cmd
 
 	frozen atomic.Bool
 }
 
-// Start starts n servers on free ports of the loopback interface, and waits until they are up. They end with the test.
-// args go to every redis-server.
+// Start starts n servers with the given arguments on free loopback ports and waits until they are up. They are killed
+// when the test finishes.
 func Start(tb testing.TB, n int, args ...string) []*Server {
 	tb.Helper()
 	Require(tb)
@@ -72,7 +71,7 @@ func Start(tb testing.TB, n int, args ...string) []*Server {
 	return servers
 }
 
-// StartAt starts one server at an address. If by is given, this command starts it. StartAt does not wait.
+// StartAt starts a server on addr without waiting for it. The optional wrapper is prepended to its command line.
 func StartAt(tb testing.TB, addr string, wrapper []string, args ...string) *Server {
 	tb.Helper()
 	s := newServer(tb, addr)
@@ -93,7 +92,7 @@ func newServer(tb testing.TB, addr string) *Server {
 	return s
 }
 
-// Restart starts the server again after Kill. It is empty.
+// Restart starts the server again, without data, after [Server.Kill].
 func (s *Server) Restart() {
 	s.tb.Helper()
 	host, port, _ := net.SplitHostPort(s.Addr)
@@ -105,7 +104,7 @@ func (s *Server) Restart() {
 	}
 }
 
-// WaitUp waits until the server answers.
+// WaitUp waits until the server replies to PING, if only with an authentication error.
 func (s *Server) WaitUp() {
 	s.tb.Helper()
 	Eventually(s.tb, "redis-server on "+s.Addr+" is up", func() bool {
@@ -114,7 +113,7 @@ func (s *Server) WaitUp() {
 	})
 }
 
-// Kill ends the server with SIGKILL.
+// Kill sends SIGKILL to the server, if it is running, and waits for it to exit.
 func (s *Server) Kill() {
 	if s.cmd != nil {
 		_ = s.cmd.Process.Kill()
@@ -162,7 +161,7 @@ func (s *Server) Calls(command string) (calls int) {
 	return calls
 }
 
-// Socket returns a path for a unix socket. A test's own folder may be too long for that.
+// Socket returns a temporary path for a Unix socket. Paths under tb.TempDir can exceed the length limit.
 func Socket(tb testing.TB) string {
 	tb.Helper()
 	dir, err := os.MkdirTemp("", "redlock") //nolint:usetesting // too long a path
@@ -173,10 +172,10 @@ func Socket(tb testing.TB) string {
 	return filepath.Join(dir, "s")
 }
 
-// waitTimeout is how long a test waits for something that must happen. It is long, as a machine may be slow.
+// waitTimeout is generous, so that tests pass on slow machines.
 const waitTimeout = 30 * time.Second
 
-// Eventually waits until ok is true.
+// Eventually polls ok until it returns true, and fails the test after 30 seconds.
 func Eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
 	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {

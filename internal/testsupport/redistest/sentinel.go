@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// StartSentinel starts a Sentinel for these masters, which it calls m0, m1 and so on. It needs no other Sentinel to
-// decide. It ends with the test.
+// StartSentinel starts a Sentinel that monitors the masters as m0, m1 and so on, with a quorum of one. It stops when
+// the test finishes.
 func StartSentinel(tb testing.TB, masters ...*Server) (addr string, sentinel *redis.SentinelClient) {
 	tb.Helper()
 	s := StartSentinelServer(tb, masters...)
@@ -22,7 +22,7 @@ func StartSentinel(tb testing.TB, masters ...*Server) (addr string, sentinel *re
 	return s.Addr, sentinel
 }
 
-// StartSentinelServer is StartSentinel for a Sentinel that the test freezes or kills. It cannot be restarted.
+// StartSentinelServer is like [StartSentinel] but returns a server that can be frozen or killed, though not restarted.
 func StartSentinelServer(tb testing.TB, masters ...*Server) *Server {
 	tb.Helper()
 	Require(tb)

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// StartTLS starts a server that also has a port with TLS, at addr. Clients must show a certificate, unless args say
-// otherwise. They can use the server's own one, which is in the file cert.
+// StartTLS starts a server that also accepts TLS on addr. Unless args say otherwise, clients must present a
+// certificate; the server's own, in the files cert and key, is accepted.
 func StartTLS(tb testing.TB, args ...string) (s *Server, addr, cert, key string) {
 	tb.Helper()
 	Require(tb)
@@ -26,7 +26,7 @@ func StartTLS(tb testing.TB, args ...string) (s *Server, addr, cert, key string)
 	return s, "127.0.0.1:" + port, cert, key
 }
 
-// Certificate creates a self-signed certificate for 127.0.0.1. It writes the certificate and its key to files.
+// Certificate creates a self-signed certificate for 127.0.0.1 and returns the paths of its PEM files.
 func Certificate(tb testing.TB) (cert, key string) {
 	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

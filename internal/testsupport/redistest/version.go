@@ -13,8 +13,8 @@ var version = sync.OnceValue(func() string {
 	return string(out)
 })
 
-// supportedArgs removes arguments that an old server does not know, and does not need. Redis 6.0 has no rights on channels, and
-// before 7.0 nothing had to be enabled.
+// supportedArgs drops arguments that an old server neither supports nor needs: channel permissions on Redis 6.0, and
+// the --enable options before 7.0.
 func supportedArgs(args []string) []string {
 	return slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return strings.Contains(version(), " v=6.0.") && (arg == "allchannels" || strings.HasPrefix(arg, "&")) ||

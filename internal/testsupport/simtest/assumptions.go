@@ -8,9 +8,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// This file detects where a schedule breaks an assumption of docs/guarantees.md. The checks exempt only what is affected.
+// This file detects where a schedule violates an assumption of docs/guarantees.md, so that the checks can exempt the
+// affected leases and nothing else.
 
-// markUnprotected marks the leases that are unprotected now that a client has markUnprotected a quarantine. The caller holds mu.
+// markUnprotected marks the leases that lose their protection when a client resolves a quarantine. The caller holds mu.
 func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartState) {
 	_, waited := seen.Quarantine()
 	for _, a := range h.acquisitions {
@@ -39,7 +40,7 @@ func (h *History) overestimates(l *link) bool {
 		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.Offset < p.Clients[l.client].Offset })
 }
 
-// countEmptied returns how many masters have lost all their data since then. The caller holds mu.
+// countEmptied returns how many masters have lost all their data since the given time. The caller holds mu.
 func (h *History) countEmptied(since time.Duration) int {
 	masters := map[int]bool{}
 	for _, f := range h.plan.Faults {
@@ -66,8 +67,8 @@ func (h *History) hasWitness(a *acquisition, client int) bool {
 	return false
 }
 
-// tokenMayFall reports whether the token of o may be lost, and the clocks differ by more than its age: the assumption
-// "Token clocks". The caller holds mu.
+// tokenMayFall reports whether the token of o may have been lost while the clock skew exceeds its age, which violates
+// the assumption "Token clocks". The caller holds mu.
 func (h *History) tokenMayFall(o *acquisition) bool {
 	p := h.plan
 	expired := p.FenceIdleTTL > 0 && h.now()-o.called > p.FenceIdleTTL
@@ -103,7 +104,7 @@ func (p *Plan) disturbsDeployment(at time.Duration) bool {
 		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.CloseAt > 0 && c.CloseAt <= at })
 }
 
-// recordCopies records which holders a master has copies of. The caller holds mu.
+// recordCopies records which holders' locks were copied to a master. The caller holds mu.
 func (h *History) recordCopies(master int, page *node.Page) {
 	for _, e := range page.Entries {
 		_, holder, _ := strings.Cut(e.Hold, " ")
@@ -117,8 +118,8 @@ type placement struct {
 	holder string
 }
 
-// isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed a
-// master: the assumption "Releases arrive". The caller holds mu.
+// isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed
+// a master: the assumption "Releases arrive". The caller holds mu.
 func (h *History) isStaleCopy(master int, v node.Vote) bool {
 	a := h.byHolder[v.Holder]
 	if a == nil || !h.copies[placement{master, v.Holder}] || a.isHeld() && a.lease.Holder() == v.Holder {

@@ -8,11 +8,11 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// planSimultaneousTries makes a plan in which every client tries once for the same lock at the same moment, as cron jobs
-// do, while any minority of the masters fails.
+// planSimultaneousTries makes every client try the same lock once at the same moment, as cron jobs do, while a minority
+// of the masters fails.
 func (g *generator) planSimultaneousTries(p *Plan) {
 	lock := g.lock()
-	lock.Permits = min(lock.Permits, 1) // crowd covers conflicts over slots
+	lock.Permits = min(lock.Permits, 1) // planBurst covers slot conflicts
 	for i := range 2 + g.IntN(1<<g.IntN(5)) {
 		try := Task{After: g.upTo(ms), Lock: lock, TTL: 5*time.Second + time.Duration(i)*ms, Do: g.oneIn(2), Actions: []Action{{After: time.Second}}}
 		p.Clients = append(p.Clients, Client{Rate: g.rate(), Latency: g.upTo(ms), Callers: []Caller{{try}}})

@@ -7,47 +7,47 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// batchFault is what goes wrong with a batch.
+// A batchFault is a network fault that affects a single batch.
 type batchFault uint8
 
 const (
 	noFault      batchFault = iota
-	requestLost             // it does not arrive
-	replyLost               // its answer does not arrive
-	lateDelivery            // the client gives it up, and then it arrives
-	connReset               // the connection breaks after a part has arrived
-	noScript                // some scripts are missing, so the rest is sent again
-	slowDelivery            // it takes longer
+	requestLost             // the batch never arrives
+	replyLost               // the batch runs, but its reply never arrives
+	lateDelivery            // the batch arrives after the client has timed out
+	connReset               // the connection breaks after a prefix has run
+	noScript                // a script is not cached, so a suffix is resent
+	slowDelivery            // the batch is delayed by up to a node timeout
 	numBatchFaults
 )
 
-// maxDelay is how late something can arrive.
+// maxDelay bounds the transit time of a late batch.
 const maxDelay = 100 * defaultNodeTimeout
 
-// batch is a group of calls on their way to a master and back.
+// A batch is a group of calls that share one round trip to a master.
 type batch struct {
 	*link
 	seed              uint64
-	queued            time.Duration // until it is sent; until then, more calls can join it, and others can be dropped
+	queued            time.Duration // delay before sending, during which calls can join or be dropped
 	outbound, inbound time.Duration
 	fault             batchFault
 	calls             []sentCall
-	deadline          time.Duration // when the client gives up
+	deadline          time.Duration // when the client times out
 	votes             []node.Vote
 }
 
-// sentCall is a call under way. The call forgets its operation when it is answered.
+// A sentCall is a call in flight. It retains the operation, which the call drops once it is answered.
 type sentCall struct {
 	call *node.Call
 	op   *node.Op
 }
 
-// drawDelivery decides how long the batch takes, and what goes wrong with it.
+// drawDelivery chooses the delays and the fault of the batch.
 func (b *batch) drawDelivery() {
 	p := b.net.plan
 	far := p.Clients[b.client].Latency
 	b.queued, b.outbound, b.inbound = time.Duration(1+b.pick(1, 1e5)), far+b.skewedDelay(2, p.Jitter), far+b.skewedDelay(3, p.Jitter)
-	if b.pick(4, 2) == 0 { // it stays queued most of the time
+	if b.pick(4, 2) == 0 { // spend most of the delay in the queue
 		b.queued, b.outbound = b.outbound, b.queued
 	}
 	if float64(b.pick(5, 1<<20)) < p.Loss*(1<<20) && !b.net.history.lossStopped.Load() {
@@ -58,22 +58,22 @@ func (b *batch) drawDelivery() {
 	}
 }
 
-// pick returns a random number below n. what is the purpose.
+// pick returns a pseudorandom number in [0, n) that depends only on the batch and the salt.
 func (b *batch) pick(salt, n uint64) uint64 { return mix(b.seed, salt) % n }
 
-// skewedDelay returns a random duration up to limit, usually a short one.
+// skewedDelay returns a pseudorandom duration below limit, biased toward zero.
 func (b *batch) skewedDelay(salt uint64, limit time.Duration) time.Duration {
 	part := float64(b.pick(salt, 1<<30)) / (1 << 30)
 	return time.Duration(part * part * part * float64(limit))
 }
 
-// stagger returns a short random pause, for a moment at which many things happen.
+// stagger returns a short delay that orders events that would otherwise be simultaneous.
 func (b *batch) stagger() time.Duration { return time.Duration(1 + b.pick(12, 1e6)) }
 
-// send sends the calls that wait.
+// send transmits the queued calls, unless the client is paused.
 func (b *batch) send() {
 	p, now := b.net.plan, b.net.now()
-	if end := p.faultEnd(now, b.client, b.node, Pause); end > 0 { // the client does not run
+	if end := p.faultEnd(now, b.client, b.node, Pause); end > 0 {
 		time.AfterFunc(end-now+b.stagger(), b.send)
 		return
 	}
@@ -104,7 +104,7 @@ func (b *batch) arrive() {
 	case p.faultEnd(now, b.client, b.node, Stop, Wipe) > 0:
 		b.replyAt(min(answered, b.deadline), errReset)
 		return
-	case end > 0 && end+b.inbound < b.deadline: // it waits a little
+	case end > 0 && end+b.inbound < b.deadline: // the master thaws before the deadline
 		time.AfterFunc(end-now+b.stagger(), b.arrive)
 		return
 	case end > 0:
@@ -132,7 +132,7 @@ func (b *batch) arrive() {
 	b.replyAt(answered, nil)
 }
 
-// execute runs a batch on the master, without a pause between the operations.
+// execute runs the calls on the master back to back and records the votes.
 func (b *batch) execute(calls []sentCall) []node.Vote {
 	ops := make([]*node.Op, len(calls))
 	for i := range calls {
@@ -150,8 +150,8 @@ func (b *batch) execute(calls []sentCall) []node.Vote {
 	return votes
 }
 
-// executeWithResend runs a batch on a master that lacks some scripts, from one call on. All calls from this one on are sent again,
-// as in package redisnode.
+// executeWithResend runs the batch on a master that lacks the script of calls[from] and of some later calls. Like
+// package redisnode, it then resends the calls from that index on.
 func (b *batch) executeWithResend(from int) []node.Vote {
 	votes := b.execute(b.calls[:from])
 	for i := from; i < len(b.calls); i++ {
@@ -172,8 +172,8 @@ func (b *batch) executeWithResend(from int) []node.Vote {
 	return votes
 }
 
-// replyAt hands over the votes at this time, or when the client runs again. Calls without a vote are in doubt. why is
-// the reason.
+// replyAt delivers the votes at the given time, or when a paused client resumes. Calls without a vote fail with cause,
+// and their outcome is unknown.
 func (b *batch) replyAt(at time.Duration, cause error) {
 	if end := b.net.plan.faultEnd(at, b.client, b.node, Pause); end > 0 {
 		at = end + b.stagger()
@@ -184,8 +184,7 @@ func (b *batch) replyAt(at time.Duration, cause error) {
 	})
 }
 
-// deliverFrom hands over the votes from call i on, one after the other. Otherwise several things would start at the same
-// moment.
+// deliverFrom delivers the votes from index i on, each at its own instant to keep the run deterministic.
 func (b *batch) deliverFrom(i int, cause error) {
 	vote := node.Unanswered(cause)
 	if i < len(b.votes) {

@@ -27,8 +27,8 @@ func (c *caller) run(tasks Caller) {
 	}
 }
 
-// sleep waits for d, or until ctx ends. If the client is paused then, it waits until the client runs again. It returns
-// false if the client was killed.
+// sleep blocks for d or until ctx is done, and then for as long as the client is paused. It reports whether the client
+// is still alive.
 func (c *caller) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -40,7 +40,7 @@ func (c *caller) sleep(ctx context.Context, d time.Duration) bool {
 	return c.plan.faultEnd(c.now(), c.id, -1, Kill) == 0
 }
 
-// runTask acquires a lock, holds it and releases it. It returns false if the client was killed or closed.
+// runTask acquires, holds and releases a lock. It returns false if the client was killed or closed.
 func (c *caller) runTask(task *Task) bool {
 	a := c.recordCall(task, c.id, c.number)
 	c.logf(a, "wants %v", task)
@@ -77,7 +77,7 @@ func acquire(lock redlock.Locker, wait time.Duration) (*redlock.Lease, error) {
 	return lock.Acquire(ctx)
 }
 
-// runWithDo is a visit with Do or TryDo.
+// runWithDo runs a task through Do or TryDo.
 func (c *caller) runWithDo(a *acquisition, task *Task, lock redlock.Locker, rw *redlock.RWMutex) bool {
 	ran, alive := false, true
 	work := func(ctx context.Context) error {
@@ -99,7 +99,7 @@ func (c *caller) runWithDo(a *acquisition, task *Task, lock redlock.Locker, rw *
 	return alive
 }
 
-// onRefused notes that the caller did not get the lock. It returns false if the client is closed.
+// onRefused records a failed acquisition. It returns false if the client is closed.
 func (c *caller) onRefused(a *acquisition, err error) bool {
 	c.logf(a, "does not get %v: %v", a.lock, err)
 	c.recordRefusal(a, err)
@@ -111,7 +111,7 @@ func (c *caller) onReleased(a *acquisition, err error) {
 	c.recordRelease(a, err)
 }
 
-// hold does everything that the visit does with its lease. It returns false if the client was killed.
+// hold runs the task's actions under the lease. It returns false if the client was killed.
 func (c *caller) hold(a *acquisition, task *Task, lease *redlock.Lease, rw *redlock.RWMutex) bool {
 	c.logf(a, "has %v for %v, token %d", task.Lock, lease.Validity(), int64(lease.Token())-c.start.UnixMicro())
 	c.recordGrant(a, lease)
@@ -157,8 +157,7 @@ func (task *Task) options() []redlock.Option {
 	return opts
 }
 
-// locker returns the lock of a visit. For readers and writers, it also returns the read-write lock, which a downgrade
-// needs.
+// locker returns the task's lock and, for readers and writers, the RWMutex that a downgrade needs.
 func (c *caller) locker(task *Task) (redlock.Locker, *redlock.RWMutex) {
 	opts := task.options()
 	name := task.Lock.Names[0]
@@ -179,7 +178,7 @@ func (c *caller) locker(task *Task) (redlock.Locker, *redlock.RWMutex) {
 	}
 }
 
-// onLeaseEnd is called when a lease has ended.
+// onLeaseEnd records the loss of a lease that ended without being released.
 func (c *caller) onLeaseEnd(a *acquisition) {
 	cause := context.Cause(a.lease.Context())
 	if !errors.Is(cause, redlock.ErrReleased) {
@@ -187,7 +186,7 @@ func (c *caller) onLeaseEnd(a *acquisition) {
 	}
 }
 
-// runAction does something with a lease. It returns false if the client was killed.
+// runAction performs one action under a lease. It returns false if the client was killed.
 func (c *caller) runAction(a *acquisition, action Action, rw *redlock.RWMutex) bool {
 	if action.Kind != Use && !c.sleep(a.lease.Context(), action.After) {
 		return false
@@ -215,7 +214,7 @@ func (c *caller) runAction(a *acquisition, action Action, rw *redlock.RWMutex) b
 	return true
 }
 
-// useStore changes what the lock protects. If others may hold the lock too, it only waits as long.
+// useStore increments the protected counters, taking d between read and write. Under a shared lock it only sleeps.
 func (c *caller) useStore(a *acquisition, d time.Duration) bool {
 	if !a.lock.excludes(a.lock) {
 		return c.sleep(a.lease.Context(), d)
@@ -226,7 +225,7 @@ func (c *caller) useStore(a *acquisition, d time.Duration) bool {
 			increments = append(increments, x)
 		}
 	}
-	if !c.sleep(context.Background(), d) { // even after the end of the lease
+	if !c.sleep(context.Background(), d) { // deliberately outlasts the lease
 		return false
 	}
 	for _, x := range increments {

@@ -6,13 +6,13 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 )
 
-// clock is the clock of a simulated client. It runs at its own rate, and may be hours off. It also draws the client's
-// random numbers. They depend only on the time, and not on which goroutine asks first.
+// A clock is a simulated client's clock, with its own rate and offset. It is also the client's random source, whose
+// values depend on the time rather than on goroutine scheduling.
 type clock struct {
 	seed   uint64
 	start  time.Time     // of the run
-	rate   float64       // at 1.01, it is one per cent too fast
-	offset time.Duration // how far it is ahead at the start
+	rate   float64       // 1.01 is 1% fast
+	offset time.Duration // at the start of the run
 }
 
 // Now reads the clock.
@@ -23,7 +23,7 @@ func (c *clock) Now() drift.Instant {
 // Since returns how long ago start was, by this clock.
 func (c *clock) Since(start drift.Instant) time.Duration { return c.Now().Wall.Sub(start.Wall) }
 
-// Int64N returns a random number.
+// Int64N returns a pseudorandom number in [0, n).
 func (c *clock) Int64N(n int64) int64 {
 	return int64(mix(c.seed, uint64(time.Since(c.start)), uint64(n)) % uint64(n))
 }

@@ -2,8 +2,8 @@ package simtest
 
 import "time"
 
-// addEnvironment draws the options, clocks and data loss of a plan, independently of each other. It leaves out only what
-// breaks an assumption of docs/guarantees.md.
+// addEnvironment draws options, clock offsets and data loss independently. It omits only combinations that violate an
+// assumption of docs/guarantees.md.
 func (g *generator) addEnvironment(p *Plan) {
 	p.Guard = p.Nodes > 1 && g.oneIn(2)
 	if g.oneIn(8) {
@@ -32,7 +32,7 @@ func (g *generator) addEnvironment(p *Plan) {
 		g.planBareMajority(p)
 	case p.Guard:
 		g.addRestarts(p, g.upTo(3*time.Second), g.IntN(p.Nodes), g.IntN(4))
-	case g.oneIn(5): // assumption "Memory": without the guard, a master stays away until its locks have ended
+	case g.oneIn(5): // assumption "Memory": without the guard, a master stays down until its locks expire
 		p.Faults = append(p.Faults, Fault{At: g.upTo(3 * time.Second), For: p.longestTTL(-1) + 100*ms, Kind: Wipe, Node: g.IntN(p.Nodes)})
 	}
 }
@@ -43,7 +43,7 @@ func (g *generator) skew() time.Duration {
 	return g.upTo(2*limit) - limit
 }
 
-// addRestarts lets n masters lose data, starting with this time and master. Their quarantines may overlap.
+// addRestarts adds n wipes, the first at the given time and master. Their quarantines may overlap.
 func (g *generator) addRestarts(p *Plan, at time.Duration, master, n int) {
 	pause := g.upTo(3 * time.Second)
 	if g.oneIn(3) {
@@ -69,8 +69,8 @@ func (g *generator) addRestarts(p *Plan, at time.Duration, master, n int) {
 	}
 }
 
-// planBareMajority sets up what random callers rarely do: the first client keeps a lease that only a majority has granted,
-// masters restart, and then the other clients want the lock, some of them without reaching every master.
+// planBareMajority sets up a case that random callers rarely reach: the first client holds a lease on a bare majority,
+// masters restart, and the other clients, some of them partitioned, then request the lock.
 func (g *generator) planBareMajority(p *Plan) {
 	const restart = time.Second
 	lock, ttl := g.lock(), []time.Duration{0, 5 * time.Second, 20 * time.Second}[g.IntN(3)]
@@ -95,7 +95,7 @@ func (g *generator) planBareMajority(p *Plan) {
 	g.addRestarts(p, restart, masters[0], 1+g.IntN(3))
 }
 
-// planHighLatency makes a plan in which a round trip takes more than a second, within the node timeout. It has one caller, as
+// planHighLatency makes round trips take over a second, within the node timeout. There is only one caller, because
 // waiting assumes shorter round trips ("Latency").
 func (g *generator) planHighLatency(p *Plan) {
 	p.Timeout, p.Guard, p.Deployed = 5*time.Second, p.Nodes > 1, true

@@ -5,43 +5,43 @@ import (
 	"time"
 )
 
-// Fault is something that goes wrong for a while.
+// A Fault is a failure of a master, link or client during the interval [At, At+For).
 type Fault struct {
 	At, For time.Duration
 	Kind    FaultKind
 	Node    int  // for Stop to Slow
 	Client  int  // for Cut to Kill; -1: all clients
-	Flush   bool // Wipe: the master loses its data, but goes on
-	Partial bool // Wipe: it loses its locks but keeps its record, as with an old snapshot
-	// Behind is for a host that has lost all its data: how far its clock is behind, until it is set soon after.
+	Flush   bool // for Wipe: the master loses its data but keeps running
+	Partial bool // for Wipe: the restart record survives, as with a stale snapshot
+	// Behind is how far the clock of a wiped host lags until it is synchronized, shortly after the restart.
 	Behind time.Duration
 }
 
-// FaultKind is a kind of fault.
+// A FaultKind says what fails and how.
 type FaultKind uint8
 
-// What goes wrong.
+// The order matters: master faults come first, then link faults, then client faults.
 const (
-	Stop   FaultKind = iota // the master is killed, and keeps its keys
-	Wipe                    // it is killed and forgets everything; without the guard, it stays away for longer than any lease lasts
-	Freeze                  // it stands still; what was sent to it comes late
+	Stop   FaultKind = iota // the master is killed but keeps its data
+	Wipe                    // the master is killed and loses its data; see [Plan.Guard]
+	Freeze                  // the master is suspended and runs its backlog afterward
 	Cut                     // messages between client and master are lost
-	Slow                    // messages take longer
-	Pause                   // the client stands still
+	Slow                    // messages are delayed
+	Pause                   // the client is suspended
 	Kill                    // the client never runs again
 )
 
 // forever is the length of a Kill.
 const forever = time.Hour
 
-// affects reports whether the fault lasts at this time, between this client and this node. -1 stands for any.
+// affects reports whether the fault applies to the client and node at the given time. An index of -1 matches any.
 func (f *Fault) affects(at time.Duration, client, node int) bool {
 	return f.At <= at && at < f.At+f.For &&
 		(f.Kind >= Pause || node < 0 || f.Node == node) &&
 		(f.Kind < Cut || client < 0 || f.Client < 0 || f.Client == client)
 }
 
-// faultEnd returns when the last fault of these kinds faultEnd that lasts at this time. If there is none, it returns 0.
+// faultEnd returns the latest end of the faults of the given kinds that apply at the given time, or 0 if none does.
 func (p *Plan) faultEnd(at time.Duration, client, node int, kinds ...FaultKind) (end time.Duration) {
 	for i := range p.Faults {
 		if f := &p.Faults[i]; slices.Contains(kinds, f.Kind) && f.affects(at, client, node) {
@@ -51,10 +51,9 @@ func (p *Plan) faultEnd(at time.Duration, client, node int, kinds ...FaultKind) 
 	return end
 }
 
-// quorum returns how many nodes are a majority.
 func (p *Plan) quorum() int { return p.Nodes/2 + 1 }
 
-// reachesQuorum reports whether the client runs and can reach a majority of the masters.
+// reachesQuorum reports whether the client is running and can reach a majority of the masters.
 func (p *Plan) reachesQuorum(client int, at time.Duration) bool {
 	if p.faultEnd(at, client, -1, Pause, Kill) > 0 {
 		return false
@@ -69,7 +68,7 @@ func (p *Plan) reachesQuorum(client int, at time.Duration) bool {
 	return good >= p.quorumOf(client)
 }
 
-// quorumSince reports whether the client reaches a majority at this time, and quorumSince when this has not changed.
+// quorumSince returns the result of reachesQuorum and the time at which it last changed.
 func (p *Plan) quorumSince(client int, at time.Duration) (since time.Duration, reaches bool) {
 	reaches = p.reachesQuorum(client, at)
 	for _, f := range slices.Concat(p.Faults, p.excused) {
@@ -82,14 +81,13 @@ func (p *Plan) quorumSince(client int, at time.Duration) (since time.Duration, r
 	return since, reaches
 }
 
-// keptQuorum reports whether the client has always reached a majority between these times.
+// keptQuorum reports whether the client could reach a majority throughout the interval.
 func (p *Plan) keptQuorum(client int, from, to time.Duration) bool {
 	since, reaches := p.quorumSince(client, to)
 	return reaches && since <= from
 }
 
-// isolated reports whether so many masters have not answered the client between these times that the others are no
-// majority.
+// isolated reports whether enough masters were unreachable throughout the interval to deny the client a quorum.
 func (p *Plan) isolated(client int, from, to time.Duration) bool {
 	unreachable := 0
 	for i := range p.nodesOf(client) {
@@ -103,7 +101,7 @@ func (p *Plan) isolated(client int, from, to time.Duration) bool {
 	return unreachable > p.nodesOf(client)-p.quorumOf(client)
 }
 
-// longestTTL returns the longestTTL TTL that the client asks for. With -1, it is that of all clients.
+// longestTTL returns the longest TTL that the client requests, or that any client does if client is -1.
 func (p *Plan) longestTTL(client int) (ttl time.Duration) {
 	for i, c := range p.Clients {
 		for _, task := range slices.Concat(c.Callers...) {
@@ -120,7 +118,7 @@ func (p *Plan) longestTTL(client int) (ttl time.Duration) {
 	return ttl
 }
 
-// longestTTL returns the longestTTL TTL or minimum hold that the visit asks for.
+// longestTTL returns the longest TTL or minimum hold that the task requests.
 func (task *Task) longestTTL() time.Duration {
 	ttl := max(task.TTL, task.MinHold)
 	for _, action := range task.Actions {

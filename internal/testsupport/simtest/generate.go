@@ -10,22 +10,22 @@ import (
 
 const ms = time.Millisecond
 
-// Kinds are the kinds of plans, by the locks in them.
+// Kinds lists the kinds of plans, named after the locks that they use.
 var Kinds = []string{"mutex", "group", "semaphore", "rw", "mixed"}
 
-// generator draws a plan at random.
+// A generator builds a random plan. Reordering its draws changes the schedule of every seed.
 type generator struct {
 	*rand.Rand
 	kind     string
-	timeout  time.Duration // of nodes
+	timeout  time.Duration // node timeout
 	ttls     []time.Duration
 	tasks    int
 	longTTLs bool // some TTLs are long
 	fair     bool // mutexes are fair
-	permits  int  // permits
+	permits  int
 }
 
-// Generate makes a plan from a seed. kind is one of Kinds.
+// Generate returns the plan for a seed. The kind must be one of [Kinds].
 func Generate(kind string, seed uint64) *Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), kind: kind, timeout: defaultNodeTimeout}
 	g.longTTLs, g.fair, g.permits = g.oneIn(4), g.oneIn(2), 1+g.IntN(4)
@@ -65,8 +65,8 @@ func Generate(kind string, seed uint64) *Plan {
 	return p
 }
 
-// planBurst makes a plan in which many callers want a lock at once, and all can have it: there are enough permits, or all
-// are readers. They draw their tokens at the same moment, and most nodes grant them in a different order.
+// planBurst makes many callers request a lock at once, with enough permits for all. Shared holders then draw their
+// tokens simultaneously, and the masters see them in different orders.
 func (g *generator) planBurst(p *Plan) {
 	n := 8 << g.IntN(4)
 	lock := g.lock()
@@ -111,7 +111,7 @@ func (g *generator) task() Task {
 	if !g.oneIn(5) {
 		longest := 3 * time.Second
 		switch g.IntN(10) {
-		case 0: // a master may take longer than that
+		case 0: // may expire before a master replies
 			longest = g.timeout
 		case 1:
 			longest = 15 * time.Second
@@ -137,7 +137,7 @@ func (g *generator) task() Task {
 	return task
 }
 
-// ttl returns a TTL that no other visit has. Some are so short that a slow master uses them up.
+// ttl returns a TTL that identifies its task. Some are short enough to expire while a slow master replies.
 func (g *generator) ttl() time.Duration {
 	g.tasks++
 	if g.tasks < 150 && g.oneIn(25) {
@@ -150,7 +150,7 @@ func (g *generator) ttl() time.Duration {
 	return g.uniqueTTL(ttl + time.Duration(g.tasks)*ms)
 }
 
-// uniqueTTL returns the first TTL from ttl on that it has not returned before.
+// uniqueTTL reserves and returns the first unused TTL at or above ttl.
 func (g *generator) uniqueTTL(ttl time.Duration) time.Duration {
 	for slices.Contains(g.ttls, ttl) {
 		ttl += ms

@@ -18,7 +18,7 @@ type handover struct {
 	attempts int
 }
 
-// addHandovers makes some visits detach their lease, and adds callers that resume it: none, one, or several that race.
+// addHandovers makes some tasks detach their lease, and adds up to three successors that race to resume it.
 func (g *generator) addHandovers(p *Plan) {
 	var detaching []*Task
 	for _, c := range p.Clients {
@@ -40,7 +40,7 @@ func (g *generator) addHandovers(p *Plan) {
 	}
 }
 
-// detach detaches the lease of s, and starts the successors of v.
+// detach detaches the lease and starts the task's successors.
 func (c *caller) detach(a *acquisition, task *Task) {
 	c.recordEnd(a)
 	until := c.now() + a.lease.Validity()*99/100
@@ -79,7 +79,7 @@ func (c *caller) resume(h *handover, task *Task) {
 	}
 }
 
-// checkResumed checks that s is the only successor, and that the lock had no holder in between (I11). The caller holds
+// checkResumed checks that a is the only successor, and that the lock had no holder in between (I11). The caller holds
 // mu.
 func (h *History) checkResumed(a *acquisition) {
 	from := a.resumes.from

@@ -12,7 +12,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// History is everything that happened in a run, and what was wrong.
+// A History records the events of a run and the invariants that it violated.
 type History struct {
 	plan  *Plan
 	start time.Time
@@ -22,54 +22,54 @@ type History struct {
 	events       []event
 	violations   []string
 	acquisitions []*acquisition
-	byTTL        map[time.Duration]*acquisition // by the TTL of the visit
-	byHolder     map[string]*acquisition        // by the holder ids of its attempts
-	byWaiter     map[string]*acquisition        // by the id of its ticket
-	slots        map[string][]int               // of semaphores, by holder and node: the slot that it got last
+	byTTL        map[time.Duration]*acquisition // by the task's unique TTL
+	byHolder     map[string]*acquisition        // by the holder ID of each attempt
+	byWaiter     map[string]*acquisition        // by the waiter ID of the ticket
+	slots        map[string][]int               // the latest semaphore slot, by holder and master
 	wipes        []wipe
 	store        store
-	lossStopped  atomic.Bool // there are no more mishaps
-	anyVoted     atomic.Bool // a master has voted
+	lossStopped  atomic.Bool // disables batch faults
+	anyVoted     atomic.Bool // some master has voted
 
 	hasVoted      []bool             // by master
 	copies        map[placement]bool // every copy that was sent to a master
-	missedRelease sync.Map           // set of the holders of which a release has failed on some master
+	missedRelease sync.Map           // set of holders whose release failed on some master
 }
 
-// acquisition is a visit, from its call on.
+// An acquisition is the observed state of one task. Times count from the start of the run; zero means not yet.
 type acquisition struct {
 	lock                Lock
 	client, caller      int
-	longestTTL, minHold time.Duration // the longest TTL that it asks for, and its minimum hold
-	usesDo              bool          // with Do
-	hasDeadline         bool          // it waits, up to a deadline of its own
+	longestTTL, minHold time.Duration
+	usesDo              bool
+	hasDeadline         bool // the call waits, up to its own deadline
 	called              time.Duration
-	settled             time.Duration // when a majority knew its place in line; 0: not yet
-	settledOn           []bool        // by node: it knows the place
-	refused             time.Duration // when it was told that it does not get the lock
-	err                 error         // what it was told
+	settled             time.Duration // when a majority had its final queue position
+	settledOn           []bool        // which masters have that position
+	refused             time.Duration // when the call failed
+	err                 error         // why it failed
 
 	lease          *redlock.Lease
 	token          fencing.Token
 	granted        time.Duration
-	ended          time.Duration // when it gave up its lease, or lost it
+	ended          time.Duration // when the lease was given up or lost
 	free           time.Duration // when the lock became free for others
-	downgraded     bool          // it was a writer before it was downgraded
-	minHoldApplies bool          // nobody may have the lock until the minimum hold is over
+	downgraded     bool          // from writer to reader
+	minHoldApplies bool          // the lock must stay taken until minHold has elapsed
 
 	handover *handover // set once it is detached
 	resumes  *handover // set if the call is Resume
 
-	forced      bool // it was released by force: the assumption "No forced release"
-	unprotected bool // a master that has lost it may grant it again: see resolved
-	erased      bool // the same, and without any quarantine
+	forced      bool // violates the assumption "No forced release"
+	unprotected bool // a wiped master may grant the lock again; see markUnprotected
+	erased      bool // unprotected, and not even delayed by a quarantine
 }
 
 func (a *acquisition) isWaiting() bool { return a.refused == 0 && a.granted == 0 }
 func (a *acquisition) isReader() bool  { return a.lock.Kind == node.Reader && !a.downgraded }
 func (a *acquisition) isHeld() bool    { return a.granted != 0 && a.ended == 0 && a.lease.Validity() > 0 }
 
-// String returns whose stay this is.
+// String identifies the caller, as in "c1.2".
 func (a *acquisition) String() string { return fmt.Sprintf("c%d.%d", a.client+1, a.caller+1) }
 
 // wipe is the moment at which a master lost all its data.
@@ -78,44 +78,44 @@ type wipe struct {
 	node int
 }
 
-// expirySlack is how long it may take until somebody notices that a lease has run out, as nobody is woken for this.
+// expirySlack bounds how long waiters take to notice an expired lease, since expiry sends no wake-up.
 const expirySlack = 700 * time.Millisecond
 
-// maxBackoff is the longest time that a waiter stays away after an outage.
+// maxBackoff bounds a waiter's backoff after an outage.
 const maxBackoff = 7500 * time.Millisecond
 
-// event is something that happened: what a caller says, or an operation on a master.
+// An event is a timeline entry: a log line or an operation on a master.
 type event struct {
 	at             time.Duration
 	client, caller int // -1: none
 	node           int
 	text           string
-	async          bool // somebody else says it about the caller
+	async          bool // logged outside the caller's goroutine
 	op             *node.Op
 	vote           node.Vote
-	transit        time.Duration // how long the operation was on its way
+	transit        time.Duration // from sending to execution
 }
 
 func (h *History) now() time.Duration { return time.Since(h.start) }
 
-// Violations returns what was wrong, or nothing if all promises were kept.
+// Violations describes each failed check, in order. It is empty for a correct run.
 func (h *History) Violations() []string { return h.violations }
 
-// logf records what a caller does or learns.
+// logf adds a caller's event to the timeline.
 func (h *History) logf(a *acquisition, format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.events = append(h.events, event{at: h.now(), client: a.client, caller: a.caller, text: fmt.Sprintf(format, args...)})
 }
 
-// violatef records that a promise was broken. The caller holds mu.
+// violatef records a failed check. The caller holds mu.
 func (h *History) violatef(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	h.violations = append(h.violations, text)
 	h.events = append(h.events, event{at: h.now(), client: -1, text: "WRONG: " + text})
 }
 
-// recordVote records an operation on a master, and its vote.
+// recordVote records an operation that a master executed, and its vote.
 func (h *History) recordVote(l *link, sent time.Duration, op *node.Op, v node.Vote) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +153,7 @@ func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
 	}
 }
 
-// recordForceRelease records that the lease is about to be released by recordForceRelease.
+// recordForceRelease records that the lease is about to be released by force.
 func (h *History) recordForceRelease(a *acquisition) {
 	h.recordEnd(a)
 	h.mu.Lock()
@@ -161,14 +161,13 @@ func (h *History) recordForceRelease(a *acquisition) {
 	a.forced = true
 }
 
-// recordWipe records that a master has lost all its data.
 func (h *History) recordWipe(master int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.wipes = append(h.wipes, wipe{h.now(), master})
 }
 
-// recordCall records that a caller now wants a lock.
+// recordCall starts tracking a task.
 func (h *History) recordCall(task *Task, client, caller int) *acquisition {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -181,7 +180,7 @@ func (h *History) recordCall(task *Task, client, caller int) *acquisition {
 	return a
 }
 
-// recordGrant records that the caller has got the lock.
+// recordGrant records and checks a successful acquisition.
 func (h *History) recordGrant(a *acquisition, l *redlock.Lease) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -197,7 +196,7 @@ func (h *History) recordGrant(a *acquisition, l *redlock.Lease) {
 	h.checkProgress(a)
 }
 
-// recordRefusal records that the caller does not get the lock.
+// recordRefusal records and checks a failed acquisition.
 func (h *History) recordRefusal(a *acquisition, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -210,7 +209,7 @@ func (h *History) recordRefusal(a *acquisition, err error) {
 	a.refused, a.err = h.now(), err
 }
 
-// recordExtension records that the lease was recordExtension.
+// recordExtension rechecks a lease after it was extended.
 func (h *History) recordExtension(a *acquisition) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -220,7 +219,7 @@ func (h *History) recordExtension(a *acquisition) {
 	}
 }
 
-// recordEnd records that a holder gives up its lease.
+// recordEnd records that the holder no longer relies on its lease.
 func (h *History) recordEnd(a *acquisition) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -232,11 +231,11 @@ func (h *History) recordEnd(a *acquisition) {
 	}
 }
 
-// recordRelease records the result of a recordRelease.
+// recordRelease derives from the result of a release when the lock becomes free.
 func (h *History) recordRelease(a *acquisition, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a.free != 0 { // the lease was lost before
+	if a.free != 0 { // already lost
 		return
 	}
 	a.free = h.now()
@@ -250,7 +249,7 @@ func (h *History) recordRelease(a *acquisition, err error) {
 	}
 }
 
-// recordLoss records that a lease has ended without a release.
+// recordLoss records and checks a lease that ended without a release.
 func (h *History) recordLoss(a *acquisition, cause error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -259,13 +258,12 @@ func (h *History) recordLoss(a *acquisition, cause error) {
 		a.ended = h.now()
 	}
 	a.free = max(h.now(), a.granted+a.minHold) + expirySlack
-	if a.usesDo && errors.Is(cause, redlock.ErrClosed) || !h.plan.reachesQuorum(a.client, h.now()) { // a client that closes may not wait for its functions
+	if a.usesDo && errors.Is(cause, redlock.ErrClosed) || !h.plan.reachesQuorum(a.client, h.now()) { // a closing client may not wait for the functions passed to Do
 		a.free = h.now() + a.longestTTL
 	}
 	h.checkLoss(a, cause)
 }
 
-// recordDowngrade records that a writer becomes a reader.
 func (h *History) recordDowngrade(a *acquisition) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -8,12 +8,11 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// drainTime is how long it takes after the last mishap until nothing is under way. By then, late messages have arrived,
-// and withdrawals that failed were repeated.
+// drainTime is how long late messages and retried releases can remain in flight after the last fault.
 const drainTime = maxDelay + 10*defaultNodeTimeout
 
-// finish waits until faults and mishaps have ended, and checks that nothing is left (I5). First it checks the leases
-// that were given up. Then it closes all clients and checks everything.
+// finish waits for all faults to end and checks that nothing leaks (I5): first the ended leases, then, after closing
+// the clients, every key.
 func (sim *simulation) finish() {
 	sim.lossStopped.Store(true)
 	end := sim.now()
@@ -35,10 +34,10 @@ func (sim *simulation) finish() {
 	sim.checkEmpty()
 }
 
-// checkReleased checks that no master has anything of a lost attempt or of a lease that is over. Some cases do not count,
-// as the lock simply expires. If a call comes later than its TTL, the mark of its withdrawal is gone. And if the master
-// could not be reached after the TTL, nobody has withdrawn a late call. All of them break the assumption "Releases
-// arrive".
+// checkReleased checks that no master still stores a failed attempt or an ended lease.
+//
+// Locks that violate the assumption "Releases arrive" are left to expire: a call delayed beyond its TTL outlives its
+// tombstone, and a late call is not rolled back if the master is still unreachable after the TTL.
 func (h *History) checkReleased() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,7 +63,7 @@ func (h *History) checkReleased() {
 			continue // the master lost the tombstone while the call was in flight
 		}
 		if c := h.plan.Clients[e.client]; c.CloseAt > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || c.CloseTimeout > 0) {
-			continue // what it could not withdraw in time expires
+			continue // locks that a closing client could not release in time expire
 		}
 		if h.net.hasLease(e.node, a.lock, e.op.Holder) {
 			h.violatef("I5: n%d has %v for %s of %v, who is gone", e.node+1, a.lock, e.op.Holder, a)

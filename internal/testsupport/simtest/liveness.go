@@ -7,7 +7,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// recordTicket notes what a master knows about a ticket. The caller holds mu.
+// recordTicket tracks when a waiter's queue position is settled on a majority. The caller holds mu.
 func (h *History) recordTicket(master int, op *node.Op, v node.Vote) {
 	if op.Kind == node.Acquire {
 		h.byWaiter[op.Ticket.Waiter] = h.byTTL[op.TTL]
@@ -28,8 +28,7 @@ func (h *History) recordTicket(master int, op *node.Op, v node.Vote) {
 	}
 }
 
-// checkOrder checks that a lock that is granted in order did not pass over anybody who was there first and still waits
-// (I8). The caller holds mu.
+// checkOrder checks that the grant of a FIFO lock did not overtake an earlier waiter (I8). The caller holds mu.
 func (h *History) checkOrder(a *acquisition) {
 	if !a.lock.isFIFO() || h.plan.Loss > 0 {
 		return
@@ -37,9 +36,9 @@ func (h *History) checkOrder(a *acquisition) {
 	taken, ahead := 0, 0
 	for _, o := range h.acquisitions {
 		switch {
-		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits: // not every slot is for both
+		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits: // waiters with different permit counts compete for different slots
 		case o.isHeld():
-			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot that s cannot have
+			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot that a cannot have
 				taken++
 			}
 		case o.isWaiting() && o.settled != 0 && o.settled < a.called && h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
@@ -54,8 +53,8 @@ func (h *History) checkOrder(a *acquisition) {
 	}
 }
 
-// checkProgress checks that the caller did not wait for long while the lock was free and nothing was in its way. The
-// caller holds mu.
+// checkProgress checks liveness: the caller did not wait long for a lock that was free and reachable. The caller holds
+// mu.
 func (h *History) checkProgress(a *acquisition) {
 	outage, bound := h.outageUntil(), h.idleBound()
 	if outage > 0 {
@@ -66,7 +65,7 @@ func (h *History) checkProgress(a *acquisition) {
 	}
 }
 
-// busyUntil returns until when others held what s wants, or a part of it. The caller holds mu.
+// busyUntil returns the last time at which others held any part of the lock that a requests. The caller holds mu.
 func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	if a.isReader() {
 		return h.writersUntil(a)
@@ -74,7 +73,7 @@ func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	var holds []*acquisition
 	for _, o := range h.acquisitions {
 		if o != a && o.granted != 0 && (o.lock.sharesKeys(a.lock) || o.lock.Kind == node.Mutex && a.lock.Kind == node.Mutex) {
-			holds = append(holds, o) // of other groups too, as somebody who waits for both may come first
+			holds = append(holds, o) // includes disjoint groups, since a waiter for both may be ahead
 		}
 	}
 	permits := 1
@@ -97,7 +96,7 @@ func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	return until
 }
 
-// heldUntil returns until when s kept the lock from others, as far as we know.
+// heldUntil returns the last time, up to now, at which a may have blocked others.
 func (a *acquisition) heldUntil(now time.Duration) time.Duration {
 	if a.free == 0 || a.free > now {
 		return now
@@ -105,8 +104,7 @@ func (a *acquisition) heldUntil(now time.Duration) time.Duration {
 	return a.free
 }
 
-// writersUntil returns until when writers kept the reader out, because they had the lock or waited for it. The caller holds
-// mu.
+// writersUntil returns the last time at which a holding or waiting writer blocked the reader a. The caller holds mu.
 func (h *History) writersUntil(a *acquisition) (until time.Duration) {
 	for _, o := range h.acquisitions {
 		switch {
@@ -122,8 +120,8 @@ func (h *History) writersUntil(a *acquisition) (until time.Duration) {
 	return until
 }
 
-// outageUntil returns until when a client could not reach a majority, or may have left something that it could not
-// withdraw. The caller holds mu.
+// outageUntil returns the last time at which some client lacked a quorum, or a lock that it could not release may have
+// remained. The caller holds mu.
 func (h *History) outageUntil() (until time.Duration) {
 	now := h.now()
 	for i := range h.plan.Clients {
@@ -134,25 +132,24 @@ func (h *History) outageUntil() (until time.Duration) {
 		if since > 0 {
 			until = max(until, min(now, since+h.plan.longestTTL(i)))
 		}
-		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) { // what it could not release stays
+		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) { // unreleased locks remain until they expire
 			until = max(until, min(now, c.CloseAt+h.plan.longestTTL(i)))
 		}
 	}
 	return until
 }
 
-// idleBound returns how long a lock may be free while somebody waits for it. Usually this is the time of a few messages. If
-// messages do not come, or callers want different things, it takes until a waiter looks again. After a mishap or a
-// fault, it takes until a ticket has died that nobody removes.
+// idleBound returns how long a lock may stay free while it has waiters. That is normally a few message delays; a poll
+// interval if wake-ups can be missed; and, after a fault, the lifetime of an orphaned ticket.
 func (h *History) idleBound() time.Duration {
 	lossy, faulty := h.plan.Loss > 0, slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.At < h.now() })
 	troubled := lossy || faulty
 	switch {
-	case h.plan.Clients[0].Latency > 500*ms: // see distant: the acquire, the raise, and their confirmations
+	case h.plan.Clients[0].Latency > 500*ms: // planHighLatency: the acquire, the raise and their confirmations
 		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
-	case h.plan.Loss > 0.05: // attempts fail in a row, as in an outage
+	case h.plan.Loss > 0.05: // attempts fail repeatedly, as in an outage
 		return maxBackoff + node.TicketTTL
-	case lossy != faulty && h.plan.Nodes > 2: // only a minority has a ticket that nobody removes
+	case lossy != faulty && h.plan.Nodes > 2: // orphaned tickets exist only on a minority
 		return 2300 * time.Millisecond
 	case troubled:
 		return node.TicketTTL + maxDelay
@@ -165,7 +162,7 @@ func (h *History) idleBound() time.Duration {
 	}
 }
 
-// needsPolling reports whether there are waiters that are not always woken when they could get the lock.
+// needsPolling reports whether some waiter may not be woken when its lock becomes available.
 func (p *Plan) needsPolling() bool {
 	var first Lock
 	for _, c := range p.Clients {
@@ -177,7 +174,7 @@ func (p *Plan) needsPolling() bool {
 				first = task.Lock
 			}
 		}
-		if c.NoPubSub || len(c.Callers) > 2 { // a crowd takes longer
+		if c.NoPubSub || len(c.Callers) > 2 { // bursts take longer
 			return true
 		}
 	}

@@ -13,10 +13,9 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
-// clockSyncDelay is how long after its start the clock of a host is set.
+// clockSyncDelay is how long after a restart a host's clock is synchronized.
 const clockSyncDelay = 300 * time.Millisecond
 
-// defaultNodeTimeout is the default node timeout.
 const defaultNodeTimeout = 50 * time.Millisecond
 
 var (
@@ -26,7 +25,7 @@ var (
 	errClosed  = errors.New("the client is closed")
 )
 
-// network is everything between clients and masters.
+// A network owns the masters and injects their faults.
 type network struct {
 	plan    *Plan
 	start   time.Time
@@ -56,14 +55,14 @@ func newNetwork(p *Plan, history *History) *network {
 	return n
 }
 
-// deploy lets a new master vote, as the first client does.
+// deploy lifts the quarantine of a new master, as the first client would.
 func deploy(m *memnode.Master) {
 	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard("lock", time.Second)}
 	check.Expected = m.Run(&check).Restart.Record
 	m.Run(&check)
 }
 
-// deliverVote passes a vote to the client.
+// deliverVote completes a call and records whether a release missed its master.
 func (n *network) deliverVote(c *node.Call, v node.Vote) {
 	if c.Op.Kind == node.Release && v.Verdict == node.Unknown {
 		n.history.missedRelease.Store(c.Op.Holder, true)
@@ -73,7 +72,7 @@ func (n *network) deliverVote(c *node.Call, v node.Vote) {
 
 func (n *network) now() time.Duration { return time.Since(n.start) }
 
-// kill ends a master. Its subscribers notice this.
+// kill applies a Stop or Wipe fault. Subscribers notice when the master stops.
 func (n *network) kill(f Fault) {
 	if !f.Flush {
 		n.masters[f.Node].Stop()
@@ -97,23 +96,23 @@ func (n *network) restart(f Fault) {
 	if until := n.plan.faultEnd(n.now(), -1, f.Node, Stop, Wipe); until == 0 {
 		n.masters[f.Node].Start()
 	}
-	if f.Behind > 0 && n.history.anyVoted.Load() { // new masters vote at once, so this would break the assumption "No clock jumps"
+	if f.Behind > 0 && n.history.anyVoted.Load() { // new masters vote at once, so an earlier step would violate the assumption "No clock jumps"
 		n.masters[f.Node].ClockStep(-f.Behind)
 		time.AfterFunc(clockSyncDelay, func() {
 			n.masters[f.Node].ClockStep(f.Behind)
-			n.history.recordWipe(f.Node) // locks that it has granted since then are forgotten
+			n.history.recordWipe(f.Node) // the step expires the locks granted since the restart
 		})
 	}
 }
 
-// hasLease reports whether master i has the lease, in whatever state the master is.
+// hasLease reports whether master i stores the lease, even if the master is down.
 func (n *network) hasLease(i int, l Lock, holder string) bool {
 	op := node.Op{Kind: node.Verify, Primitive: l.Kind, Slot: -1, Holder: holder}
 	for _, name := range l.Names {
-		keys, _ := node.NewKeys("lock", name) // cannot fail, as the client has accepted the name
+		keys, _ := node.NewKeys("lock", name) // the client has validated the name
 		op.Keys = append(op.Keys, keys.For(op.Primitive))
 	}
-	if op.Primitive == node.Reader { // if a writer is asked about as a reader, it becomes one
+	if op.Primitive == node.Reader { // verifying a writer as a reader would downgrade it
 		op.Primitive = node.Writer
 		if n.masters[i].Run(&op).Verdict == node.Granted {
 			return true
@@ -123,9 +122,8 @@ func (n *network) hasLease(i int, l Lock, holder string) bool {
 	return n.masters[i].Run(&op).Verdict != node.Refused
 }
 
-// link is one client's connection to one master. Like the lane of package redisnode, it has only one batch under way,
-// and takes all calls that wait as the next one. If a batch is not answered, it does not know whether the batch has
-// arrived.
+// A link is one client's connection to one master. It keeps one batch in flight and sends all queued calls as the next.
+// As in package redisnode, the outcome of an unanswered batch is unknown.
 type link struct {
 	net          *network
 	client, node int
@@ -143,7 +141,7 @@ type link struct {
 // String returns the master's name.
 func (l *link) String() string { return l.conn.String() }
 
-// Put queues the call. If the link knows that the master cannot be reached, the call fails.
+// Put queues the call, or fails it if the master is known to be unreachable.
 func (l *link) Put(c *node.Call) {
 	l.mu.Lock()
 	cause := l.sendErr()
@@ -159,7 +157,7 @@ func (l *link) Put(c *node.Call) {
 	}
 }
 
-// sendErr returns why nothing can be sent, or nil. The caller holds mu.
+// sendErr returns the reason that the link cannot send, or nil. The caller holds mu.
 func (l *link) sendErr() error {
 	switch {
 	case l.closed:
@@ -173,14 +171,14 @@ func (l *link) sendErr() error {
 	}
 }
 
-// setBroken notes whether the connection has failed. If so, calls fail at once while the master cannot be reached.
+// setBroken records whether the last batch failed. A broken link fails calls at once while the master is unreachable.
 func (l *link) setBroken(broken bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.broken = broken
 }
 
-// startBatch starts a batch. The caller holds mu.
+// startBatch schedules the next batch. The caller holds mu.
 func (l *link) startBatch() {
 	l.busy = true
 	l.batches++
@@ -189,14 +187,13 @@ func (l *link) startBatch() {
 	time.AfterFunc(b.queued, b.send)
 }
 
-// queuedCall is a call, and when it was put.
 type queuedCall struct {
 	*node.Call
 	at time.Duration
 }
 
-// takeQueued returns the calls that wait, and marks them as sent. If several goroutines put calls at the same moment, it
-// sorts them by the ids of their tickets or holders. So the order does not depend on which goroutine was first.
+// takeQueued drains the queue and marks the calls as sent. Simultaneous calls are sorted by owner, so that their order
+// does not depend on goroutine scheduling.
 func (l *link) takeQueued() (calls []sentCall) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,7 +216,7 @@ func ownerID(op *node.Op) string {
 	return op.Holder
 }
 
-// finishBatch starts the next batch if there is something to send.
+// finishBatch starts the next batch, or fails the queued calls if the link cannot send.
 func (l *link) finishBatch() {
 	l.mu.Lock()
 	cause := l.sendErr()
@@ -237,8 +234,7 @@ func (l *link) finishBatch() {
 	l.failUnsent(lost, cause)
 }
 
-// failUnsent answers calls that were not sent, one after the other. Otherwise several things would start at the same
-// moment.
+// failUnsent fails the calls, each at its own instant to keep the run deterministic.
 func (l *link) failUnsent(calls []queuedCall, cause error) {
 	if len(calls) > 0 {
 		l.net.deliverVote(calls[0].Call, node.NotSent(cause))
@@ -246,7 +242,7 @@ func (l *link) failUnsent(calls []queuedCall, cause error) {
 	}
 }
 
-// Serve ends the connection when ctx ends. Queued calls fail.
+// Serve blocks until ctx is done, then closes the link and fails the queued calls.
 func (l *link) Serve(ctx context.Context) error {
 	<-ctx.Done()
 	l.mu.Lock()

@@ -8,26 +8,25 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Plan is one schedule: everything that clients, links and masters will do, as data. The rest depends only on its seed:
-// how long a message takes, what goes wrong with it, and the random numbers of the clients. So a plan can be repeated,
-// and parts of it can be left out to see whether they matter.
+// A Plan describes a schedule as data, so that it can be replayed and shrunk. Message delays, batch faults and the
+// clients' random numbers derive from its seed. The JSON names are those of the plans in testdata.
 type Plan struct {
-	Kind         string // one of Kinds; empty if the plan was not drawn
+	Kind         string // one of Kinds; empty if handwritten
 	Seed         uint64
 	Nodes        int
 	Rates        []float64       // of the masters' clocks
-	Offsets      []time.Duration `json:"Ahead"` // how far they are ahead at the start; nil: they are right
+	Offsets      []time.Duration `json:"Ahead"` // of the masters' clocks; nil: none
 	Clients      []Client
 	Faults       []Fault
-	Loss         float64       // the share of batches with a mishap
-	FenceIdleTTL time.Duration `json:"Idle"`  // how long fencing counters stay after their last lease; 0: the default
-	Jitter       time.Duration `json:"Reach"` // the longest time that a message takes without a mishap
-	Guard        bool          // masters that may have forgotten locks do not vote; otherwise a Wipe must last longer than any lease
+	Loss         float64       // the fraction of batches that suffer a fault
+	FenceIdleTTL time.Duration `json:"Idle"`  // 0: the default
+	Jitter       time.Duration `json:"Reach"` // the largest random delay of a healthy message
+	Guard        bool          // enables the restart guard; without it, a Wipe must outlast every lease
 
-	Timeout  time.Duration // of nodes; 0: patience
-	Deployed bool          // the masters have been in use, so they are not new
+	Timeout  time.Duration // node timeout; 0: the default
+	Deployed bool          // the masters are past their first deployment
 
-	excused []Fault // when masters were seen not to vote for a documented reason; guarded by History.mu
+	excused []Fault // intervals in which a master abstained for a documented reason; guarded by History.mu
 }
 
 func (p *Plan) timeout() time.Duration { return cmp.Or(p.Timeout, defaultNodeTimeout) }
@@ -42,43 +41,43 @@ func (p *Plan) nodesOf(client int) int {
 
 func (p *Plan) quorumOf(client int) int { return p.nodesOf(client)/2 + 1 }
 
-// Client is one client, with its own clock.
+// A Client describes one simulated process.
 type Client struct {
-	Rate          float64       // of its clock: at 1.01, it is one per cent too fast
-	Offset        time.Duration `json:"Ahead"`  // how far its clock is ahead at the start
-	Latency       time.Duration `json:"Far"`    // the shortest time that a message takes
-	NoPubSub      bool          `json:"Deaf"`   // it gets no messages from the masters
-	CloseAt       time.Duration `json:"Closes"` // when it is closed, whatever its callers do; 0: at the end
-	CloseTimeout  time.Duration `json:"Hurry"`  // how long closing may take; 0: the default
+	Rate          float64       // of its clock; 1.01 is 1% fast
+	Offset        time.Duration `json:"Ahead"`  // of its clock, at the start
+	Latency       time.Duration `json:"Far"`    // the minimum one-way delay
+	NoPubSub      bool          `json:"Deaf"`   // subscriptions are denied
+	CloseAt       time.Duration `json:"Closes"` // regardless of its callers; 0: at the end
+	CloseTimeout  time.Duration `json:"Hurry"`  // 0: the default
 	MaxTTL        time.Duration // 0: the longest TTL of the plan
-	OmitsLastNode bool          `json:"Fewer"` // it does not use the last master, which is being added or removed
+	OmitsLastNode bool          `json:"Fewer"` // the last master is being added or removed
 	Callers       []Caller
 }
 
-// Caller is what one goroutine of a client does: several visits, one after the other.
+// A Caller is the sequence of tasks that one goroutine runs.
 type Caller []Task
 
-// Task acquires a lock, holds it and releases it.
+// A Task acquires, holds and releases a lock.
 type Task struct {
-	After   time.Duration // time since the last visit
+	After   time.Duration // delay after the previous task
 	Lock    Lock
-	TTL     time.Duration // each visit has a different one, so that we know whose operations masters get
-	Wait    time.Duration // how long it waits at most; 0: it tries once
-	Extend  bool          // automatically
+	TTL     time.Duration // unique, so that operations can be traced to their task
+	Wait    time.Duration // acquisition timeout; 0: try once
+	Extend  bool          // renew automatically
 	Actions []Action      `json:"Acts"`
-	MinHold time.Duration `json:"Least"` // minimum hold
-	MaxHold time.Duration `json:"Most"`  // maximum hold; 0: none
-	Tries   int           // how many attempts it may make; 0: no limit
-	Do      bool          // with Do, which also releases the lock
-	Abandon bool          `json:"Forget"` // it is never released
-	Force   bool          // it is released by force first
+	MinHold time.Duration `json:"Least"`
+	MaxHold time.Duration `json:"Most"` // 0: no limit
+	Tries   int           // maximum attempts; 0: no limit
+	Do      bool          // use Do, which also releases the lock
+	Abandon bool          `json:"Forget"` // never release
+	Force   bool          // release by force first
 
-	Detach     bool   // it is detached instead of released
-	Successors []Task // these try to resume it; their After counts from then
-	Client     int    // of a successor
+	Detach     bool   // detach instead of releasing
+	Successors []Task // race to resume the lease; their After counts from the detach
+	Client     int    // the client that runs a successor
 }
 
-// Lock is what a visit acquires.
+// A Lock identifies what a task acquires.
 type Lock struct {
 	Kind    node.Primitive
 	Names   []string // more than one: a group
@@ -86,28 +85,28 @@ type Lock struct {
 	Fair    bool // for a mutex; other locks always are
 }
 
-// Action is something that a holder does.
+// An Action is a step that a holder performs under its lease.
 type Action struct {
-	After time.Duration // time since the last act
+	After time.Duration // delay after the previous action
 	Kind  ActionKind    `json:"Verb"`
 	TTL   time.Duration // for Extend
 }
 
-// ActionKind is a kind of act.
+// An ActionKind selects what an [Action] does.
 type ActionKind uint8
 
-// What a holder does.
+// The kinds of actions.
 const (
-	Use       ActionKind = iota // change what the lock protects
-	Extend                      // by hand
-	Verify                      // ask the masters
-	Downgrade                   // from writer to reader
+	Use       ActionKind = iota // increment the protected counters
+	Extend                      // call Lease.Extend
+	Verify                      // call Lease.Verify
+	Downgrade                   // call RWMutex.Downgrade
 )
 
-// isFIFO reports whether waiters get the lock in the order in which they came.
+// isFIFO reports whether waiters acquire the lock in arrival order.
 func (l Lock) isFIFO() bool { return l.Fair || l.Kind != node.Mutex }
 
-// sharesKeys reports whether both locks use the same keys.
+// sharesKeys reports whether both locks have a lock key in common.
 func (l Lock) sharesKeys(o Lock) bool {
 	return keyFamily(l.Kind) == keyFamily(o.Kind) && l.sharesName(o)
 }
@@ -124,8 +123,8 @@ func (l Lock) sharesName(o Lock) bool {
 	return slices.ContainsFunc(l.Names, func(n string) bool { return slices.Contains(o.Names, n) })
 }
 
-// excludes reports whether these locks can never be held at the same time. For a semaphore, the holders are counted
-// instead.
+// excludes reports whether the locks are mutually exclusive. Semaphores with several permits are not; their holders are
+// counted instead.
 func (l Lock) excludes(o Lock) bool {
 	switch {
 	case !l.sharesKeys(o):

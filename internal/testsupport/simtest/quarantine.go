@@ -29,8 +29,8 @@ func (p *Plan) largestMaxTTL() (d time.Duration) {
 // quarantineBound returns the bound of I10.
 func (p *Plan) quarantineBound() time.Duration { return 2*p.largestMaxTTL() + 5*time.Second }
 
-// checkQuarantine checks the vote of a quarantined master against I10. If something explains the quarantine, the liveness
-// checks count the master as unavailable around this vote. The caller holds mu.
+// checkQuarantine checks the vote of a quarantined master against I10. If the quarantine is justified, the liveness
+// checks treat the master as unavailable around this vote. The caller holds mu.
 func (h *History) checkQuarantine(l *link, v node.Vote) {
 	p, now := h.plan, h.now()
 	if v.TTL > p.largestMaxTTL()+2*time.Second {
@@ -55,8 +55,8 @@ func (h *History) excuse(master int) {
 	p.excused = append(p.excused, Fault{At: from, For: until - from, Node: master})
 }
 
-// checkBystander checks that every master grants an unrelated name within the bound of I10, once faults have ended.
-// The bystander is the last client.
+// checkBystander checks that every master grants an unrelated name within the bound of I10, once faults have ended. The
+// bystander is the last client.
 func (sim *simulation) checkBystander() {
 	id := len(sim.clients) - 1
 	lock := sim.clients[id].Mutex(bystanderName, redlock.WithTTL(sim.plan.maxTTL(id)))

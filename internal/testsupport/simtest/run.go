@@ -16,12 +16,13 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Run plays a plan with the real client, in its own bubble, and returns what happened.
+// Run executes a plan with the real client in a [synctest] bubble and returns its history. It does not modify p. Failed
+// checks do not fail t; see [History.Violations].
 func Run(t *testing.T, p *Plan) (h *History) {
 	t.Helper()
 	ended := false
 	defer func() {
-		if !ended { // there was a panic, or some goroutines can never go on
+		if !ended { // panic or deadlock
 			fmt.Fprintf(os.Stderr, "simtest: %s, seed %d did not end\n", p.Kind, p.Seed)
 		}
 	}()
@@ -60,7 +61,7 @@ func newHistory(p *Plan) *History {
 	return h
 }
 
-// simulation is a run under way.
+// A simulation is a run in progress.
 type simulation struct {
 	*History
 	clients []*redlock.Client
@@ -97,7 +98,7 @@ func (sim *simulation) connect(t *testing.T, i int) {
 	sim.clients = append(sim.clients, c)
 }
 
-// closeClient closes a client. If limit is not 0, this may take no longer.
+// closeClient closes c within limit, or within the default timeout if limit is 0.
 func closeClient(c *redlock.Client, limit time.Duration) {
 	if limit == 0 {
 		_ = c.Close()

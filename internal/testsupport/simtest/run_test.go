@@ -25,7 +25,7 @@ var (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// I1 to I5, I7 to I10 and progress, for every kind of lock, in random schedules.
+// TestSimulation checks the invariants and liveness for every kind of lock under random schedules.
 func TestSimulation(t *testing.T) {
 	seed := *first
 	if seed == 0 {
@@ -51,7 +51,7 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// explain prints the shortest schedule that fails in the same way.
+// explain shrinks, logs and saves a failing schedule, as the flags request.
 func explain(t *testing.T, p *simtest.Plan, h *simtest.History) {
 	t.Helper()
 	if !*raw {
@@ -94,7 +94,7 @@ func save(dir string, p *simtest.Plan, h *simtest.History) error {
 	return h.Visualize(store)
 }
 
-// If clocks differ by more than the drift allowance, leases are not safe. The checks must notice this.
+// Leases are unsafe if clocks exceed the drift allowance, and the checks must detect that.
 func TestRun_DetectsExcessDrift(t *testing.T) {
 	for seed := range uint64(100) {
 		p := simtest.Generate("mutex", seed)
@@ -113,7 +113,7 @@ func TestRun_DetectsExcessDrift(t *testing.T) {
 	t.Error("leases outlived their locks in 100 schedules, and nobody saw it")
 }
 
-// The fuzzer removes parts of schedules.
+// FuzzSchedules runs generated plans with arbitrary parts removed.
 func FuzzSchedules(f *testing.F) {
 	for i := range simtest.Kinds {
 		f.Add(uint8(i), uint64(i), []byte{1, 2, 3})
@@ -126,7 +126,7 @@ func FuzzSchedules(f *testing.F) {
 	})
 }
 
-// These schedules have once found a fault. They are kept as data, as a seed gives another schedule when Draw changes.
+// Each plan in testdata once exposed a bug.
 func TestRun_Regressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.json")
 	if err != nil || len(files) == 0 {
@@ -150,8 +150,7 @@ func TestRun_Regressions(t *testing.T) {
 	}
 }
 
-// The same seed gives the same schedule. There are a few exceptions: if two things happen to a client at the same
-// nanosecond, their order is random.
+// A few runs may differ, because events that reach a client in the same nanosecond are unordered.
 func TestRun_Deterministic(t *testing.T) {
 	const each = 10
 	var differences []string

@@ -10,8 +10,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// checkExclusion checks that nobody else has a valid lease that this one excludes (I1), and that no semaphore has more
-// holders than permits (I2). The caller holds mu.
+// checkExclusion checks mutual exclusion (I1), semaphore capacity (I2) and minimum holds. The caller holds mu.
 func (h *History) checkExclusion(a *acquisition) {
 	if !a.isHeld() || a.unprotected {
 		return
@@ -37,8 +36,8 @@ func (h *History) checkExclusion(a *acquisition) {
 	}
 }
 
-// checkToken checks that nobody else has the same token, and that the token is above earlier ones (I3). Earlier are
-// those that were given out before this call, and those of earlier leases that this one excludes. The caller holds mu.
+// checkToken checks that the token is unique, and greater than those issued before the call or to earlier conflicting
+// leases (I3). The caller holds mu.
 func (h *History) checkToken(a *acquisition) {
 	for _, o := range h.acquisitions {
 		switch {
@@ -51,16 +50,16 @@ func (h *History) checkToken(a *acquisition) {
 	}
 }
 
-// checkMajority checks that a majority of the masters has the lease. This must be so when it is granted, and until its
-// deadline, as nobody else may get the lock before (I4). The caller holds mu.
+// checkMajority checks that a majority of the masters stores the lease, as it must from the grant until the deadline
+// (I4). The caller holds mu.
 func (h *History) checkMajority(a *acquisition) {
 	if has := h.countMasters(a); has < h.plan.quorumOf(a.client) {
 		h.violatef("I4: %v has %v, and %d of %d masters know", a, a.lock, has, h.plan.Nodes)
 	}
 }
 
-// countMasters returns how many masters have the lease, or had it until they were wiped. For a semaphore, only the same
-// slot counts. The caller holds mu.
+// countMasters returns how many masters store the lease or were wiped since the call. For a semaphore, they must agree
+// on the slot. The caller holds mu.
 func (h *History) countMasters(a *acquisition) (masters int) {
 	wiped, by := 0, map[int]int{}
 	for i := range h.plan.Nodes {
@@ -79,7 +78,7 @@ func (h *History) countMasters(a *acquisition) (masters int) {
 	return masters + wiped
 }
 
-// recordSlot notes which slot a master has given to a holder. The caller holds mu.
+// recordSlot records the semaphore slot that a master assigned to a holder. The caller holds mu.
 func (h *History) recordSlot(master int, op *node.Op, v node.Vote) {
 	if h.slots[op.Holder] == nil {
 		h.slots[op.Holder] = make([]int, h.plan.Nodes)
@@ -93,9 +92,8 @@ func (h *History) recordSlot(master int, op *node.Op, v node.Vote) {
 	}
 }
 
-// checkLoss checks that a lease did not end before its deadline, and that a majority of the masters still had it then.
-// This does not apply to leases that were ended on purpose. If a master has forgotten its locks, a lease may end
-// earlier. The caller holds mu.
+// checkLoss checks that a lease lasted until its deadline and was still on a majority then. Leases that were ended
+// deliberately are exempt, and a wipe may end a lease early. The caller holds mu.
 func (h *History) checkLoss(a *acquisition, cause error) {
 	switch {
 	case a.forced:
@@ -106,7 +104,7 @@ func (h *History) checkLoss(a *acquisition, cause error) {
 	}
 }
 
-// wipedSince reports whether a master was wiped since then. The caller holds mu.
+// wipedSince reports whether a master was wiped at or after the given time. The caller holds mu.
 func (h *History) wipedSince(master int, since time.Duration) bool {
 	for _, w := range h.wipes {
 		if w.node == master && w.at >= since {
@@ -116,7 +114,7 @@ func (h *History) wipedSince(master int, since time.Duration) bool {
 	return false
 }
 
-// checkErrorClass checks that an error says why the caller did not get its lock (I7). The caller holds mu.
+// checkErrorClass checks that err correctly distinguishes contention from an outage (I7). The caller holds mu.
 func (h *History) checkErrorClass(a *acquisition, err error) {
 	held, outage, closed := errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrNoQuorum), errors.Is(err, redlock.ErrClosed)
 	switch {

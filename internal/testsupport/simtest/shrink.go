@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// maxShrinkRuns limits how many smaller plans are tried.
+// maxShrinkRuns bounds the number of candidates that Shrink tries.
 const maxShrinkRuns = 1000
 
-// Shrink removes everything from a plan that it does not need to fail.
+// Shrink greedily removes parts of p while fails reports true, and returns the smallest failing plan found.
 func Shrink(p *Plan, fails func(p *Plan) bool) *Plan {
 	tries := 0
 	for smaller := true; smaller; {
@@ -30,7 +30,7 @@ func Shrink(p *Plan, fails func(p *Plan) bool) *Plan {
 	return p
 }
 
-// Reduce removes parts of a plan. Each byte of choice stands for one part.
+// Reduce returns a copy of p with one reduction applied for each byte of choice.
 func (p *Plan) Reduce(choice []byte) *Plan {
 	p = p.clone()
 	for _, c := range choice {
@@ -40,7 +40,7 @@ func (p *Plan) Reduce(choice []byte) *Plan {
 	return p
 }
 
-// clone returns a copy that shares nothing with p.
+// clone returns a deep copy of p.
 func (p *Plan) clone() *Plan {
 	var q Plan
 	text, err := json.Marshal(p)
@@ -48,17 +48,17 @@ func (p *Plan) clone() *Plan {
 		err = json.Unmarshal(text, &q)
 	}
 	if err != nil {
-		panic(err) // cannot happen, as a plan is plain data
+		panic(err) // unreachable: a plan is plain data
 	}
 	return &q
 }
 
-// reduction removes a part of a plan. It returns false if this part is not there. Clients and callers keep their numbers, as
-// the plan's random numbers depend on these.
+// A reduction removes one part of a plan and reports whether it was present. Clients and callers keep their indexes, on
+// which the random numbers depend.
 type reduction func(p *Plan) bool
 
-// reductions returns all parts that could be removed. Large parts come first. Within each kind, the last part comes first, so
-// that the others keep their places.
+// reductions returns the reductions of p, largest first. Slice elements are removed back to front, so that the
+// remaining indexes stay valid.
 func reductions(p *Plan) (all []reduction) {
 	for i := range slices.Backward(p.Clients) {
 		all = append(all, func(p *Plan) bool { return reset(&p.Clients[i].Callers) })
@@ -81,7 +81,7 @@ func reductions(p *Plan) (all []reduction) {
 	return all
 }
 
-// taskReductions returns the parts of one visit.
+// taskReductions returns the reductions of one task.
 func taskReductions(client, caller, index, actions int) (all []reduction) {
 	tasks := func(p *Plan) *Caller {
 		if caller >= len(p.Clients[client].Callers) || index >= len(p.Clients[client].Callers[caller]) {
@@ -117,7 +117,7 @@ func taskReductions(client, caller, index, actions int) (all []reduction) {
 		of(func(task *Task) bool { return reset(&task.Force) }))
 }
 
-// reset sets a field to its zero value. It returns false if the field had this value already.
+// reset zeroes a field and reports whether that changed it.
 func reset[T any](field *T) bool {
 	var zero T
 	before, _ := json.Marshal(field)

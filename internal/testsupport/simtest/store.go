@@ -12,8 +12,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// store is what the locks protect: counters, which holders read, and later write back one higher. Each name has two of
-// them. One is guarded by fencing tokens. The other is not, and its holders only check that their lease is still valid.
+// A store is the resource that the locks protect. Each name has two counters, which holders increment non-atomically.
+// One is guarded by fencing tokens; for the other, holders only check that their lease is valid.
 type store struct {
 	guard      *fencing.MemoryGuard
 	counters   map[register]int
@@ -22,11 +22,11 @@ type store struct {
 
 type register struct {
 	name   string
-	kind   node.Primitive // other kinds of locks can be held at the same time; this does not matter for a fenced register
+	kind   node.Primitive // unfenced only, since locks of different kinds do not exclude each other
 	fenced bool
 }
 
-// increment is a read and the write that follows.
+// An increment is a read-modify-write of a register.
 type increment struct {
 	*acquisition
 	reg   register
@@ -34,7 +34,7 @@ type increment struct {
 	value int
 }
 
-// beginIncrement begins to change a register. It returns false if the store refuses this.
+// beginIncrement reads a register and reports whether the store admitted the read.
 func (h *History) beginIncrement(a *acquisition, fenced bool) (increment, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -46,7 +46,7 @@ func (h *History) beginIncrement(a *acquisition, fenced bool) (increment, bool) 
 	return inc, h.admits(inc)
 }
 
-// commitIncrement ends the change, unless the store refuses this.
+// commitIncrement writes the incremented value if the store still admits the holder.
 func (h *History) commitIncrement(inc increment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,7 +59,7 @@ func (h *History) commitIncrement(inc increment) {
 	})
 }
 
-// admits asks the guard. If the register has none, it asks whether the lease is still valid. The caller holds mu.
+// admits checks the fencing token or, for an unfenced register, the validity of the lease. The caller holds mu.
 func (h *History) admits(inc increment) bool {
 	if inc.reg.fenced {
 		return h.store.guard.Check(context.Background(), inc.reg.name, inc.token) == nil
@@ -67,7 +67,7 @@ func (h *History) admits(inc increment) bool {
 	return inc.lease.Validity() > 0 && !inc.unprotected
 }
 
-// counterModel is the model of the registers: every change has read what the one before it wrote.
+// counterModel specifies a register: each increment reads what the previous one wrote.
 var counterModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) (parts [][]porcupine.Operation) {
 		by := map[register]int{}
@@ -89,14 +89,14 @@ var counterModel = porcupine.Model{
 	},
 }
 
-// checkStore checks that the changes of each register could have been made one after the other.
+// checkStore checks that the increments of each register are linearizable.
 func (h *History) checkStore() {
 	if !porcupine.CheckOperations(counterModel, h.store.increments) {
 		h.violatef("a counter was changed by two holders at a time")
 	}
 }
 
-// Visualize writes an HTML page with the changes of the store.
+// Visualize writes an HTML page that shows the linearization of the store's increments.
 func (h *History) Visualize(w io.Writer) error {
 	_, info := porcupine.CheckOperationsVerbose(counterModel, slices.Clone(h.store.increments), time.Second)
 	return porcupine.Visualize(counterModel, info, w)

@@ -8,10 +8,10 @@ import (
 
 var errSubscribeDenied = errors.New("no permission")
 
-// subscription is a subscription over a link. Messages come later, in order, or not at all.
+// A subscription is a pub/sub subscription over a link. Messages are delayed or lost, but never reordered.
 type subscription struct {
 	*link
-	mu      sync.Mutex // held while a message is handed over
+	mu      sync.Mutex // held during delivery
 	stopped bool
 	count   uint64
 	last    time.Duration // when the last message arrives
@@ -31,7 +31,7 @@ func (l *link) Listen(channel string, onMessage func(message string), state func
 	}
 }
 
-// deliver hands a message over after a while, by calling f. The message may be lost, unless it is sure.
+// deliver calls f after a network delay. Unless reliable is set, the message may be lost.
 func (s *subscription) deliver(reliable bool, f func()) {
 	p, now := s.net.plan, s.net.now()
 	s.mu.Lock()
@@ -61,7 +61,7 @@ func (s *subscription) after(d time.Duration, f func()) {
 	})
 }
 
-// stop ends the subscription. After that, nothing is handed over.
+// stop ends the subscription. No callback runs after it returns.
 func (s *subscription) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,14 +10,14 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// printer writes a history for people. It gives each holder a short name. Tokens and tickets are times in µs, and it
-// counts them from the start of the run.
+// A printer formats a timeline. It abbreviates holder IDs, and shows tokens and tickets, which are timestamps in
+// microseconds, relative to the start of the run.
 type printer struct {
 	*History
 	names map[string]string
 }
 
-// Print writes the history as a timeline: all faults, what callers did, and what masters answered.
+// Print writes a timeline of the faults, the callers' events and the masters' replies to w.
 func (h *History) Print(w io.Writer) {
 	p := printer{h, map[string]string{}}
 	events := slices.Clone(h.events)
@@ -42,7 +42,7 @@ func (h *History) Print(w io.Writer) {
 	}
 }
 
-// compareBool puts false before true.
+// compareBool orders false before true.
 func compareBool(a, b bool) int {
 	switch {
 	case a == b:
@@ -54,7 +54,7 @@ func compareBool(a, b bool) int {
 	}
 }
 
-// alias returns the short alias of a holder.
+// alias returns the short name of a holder, assigning one on first use.
 func (p *printer) alias(id string) string {
 	if id == "" {
 		return "others"
@@ -65,10 +65,9 @@ func (p *printer) alias(id string) string {
 	return p.names[id]
 }
 
-// sinceStart returns a token or ticket, counted from the start of the run.
+// sinceStart makes a token or ticket relative to the start of the run.
 func (p *printer) sinceStart(n int64) int64 { return n - p.start.UnixMicro() }
 
-// formatOp returns an operation in words.
 func (p *printer) formatOp(op *node.Op) string {
 	text := op.Kind.String()
 	if op.Holder != "" {
@@ -89,7 +88,6 @@ func (p *printer) formatOp(op *node.Op) string {
 	return text
 }
 
-// formatVote returns a vote in words.
 func (p *printer) formatVote(v node.Vote) string {
 	text := v.Verdict.String()
 	switch {
@@ -112,7 +110,7 @@ func (p *printer) formatVote(v node.Vote) string {
 	return text
 }
 
-// String returns the lock's name.
+// String returns the lock's kind and names.
 func (l Lock) String() string {
 	kind := l.Kind.String()
 	switch {
@@ -124,7 +122,7 @@ func (l Lock) String() string {
 	return kind + " " + strings.Join(l.Names, "+")
 }
 
-// String returns what the caller wants.
+// String describes the request for the timeline.
 func (task *Task) String() string {
 	wait, extends := "tries once", ""
 	if task.Wait > 0 {
@@ -136,7 +134,7 @@ func (task *Task) String() string {
 	return fmt.Sprintf("%v for %v%s, %s", task.Lock, task.TTL, extends, wait)
 }
 
-// String returns what happens, and to whom.
+// String describes the fault for the timeline.
 func (f Fault) String() string {
 	who := fmt.Sprintf("n%d", f.Node+1)
 	switch {

@@ -52,13 +52,16 @@ func (d detector) String() string {
 // args returns the arguments for go test.
 func (d detector) args(seed uint64) []string {
 	if d.schedules > 0 {
-		return []string{"./internal/testsupport/simtest", "-run", "^TestSimulation$/" + d.kind, "-raw", "-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(d.schedules)}
+		return []string{
+			"./internal/testsupport/simtest", "-run", "^TestSimulation$/" + d.kind, "-raw",
+			"-seed", strconv.FormatUint(seed, 10), "-seeds", strconv.Itoa(d.schedules),
+		}
 	}
 	return []string{d.pkg, "-run", d.pattern}
 }
 
 func main() {
-	only := flag.String("only", "", "try only faults whose name matches this regular expression")
+	only := flag.String("only", "", "run only mutants whose name matches this regular expression")
 	seed := flag.Uint64("seed", 1, "the first seed")
 	flag.Parse()
 	wanted, survivors := regexp.MustCompile(*only), 0
@@ -128,7 +131,7 @@ func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 		return "", err
 	}
 	if n := strings.Count(string(source), m.old); n != 1 {
-		return "", fmt.Errorf("%s has this text %d times, not once: write the fault anew in table.go\n%s", m.file, n, m.old)
+		return "", fmt.Errorf("%s has this text %d times, not once: update the mutant in table.go\n%s", m.file, n, m.old)
 	}
 	mutated, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	path, err := filepath.Abs(m.file)

@@ -14,10 +14,23 @@ func Table(t *testing.T, n node.Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	mutex := []node.Keys{keys}
 	now := time.Now().UnixMicro()
 	ahead := now + time.Hour.Microseconds()
 	acquire := func(holder string) *node.Op {
-		return &node.Op{Kind: node.Acquire, Keys: []node.Keys{keys}, Holder: holder, TTL: longTTL, Floor: now, CounterTTL: longTTL}
+		return &node.Op{Kind: node.Acquire, Keys: mutex, Holder: holder, TTL: longTTL, Floor: now, CounterTTL: longTTL}
+	}
+	extend := func(holder string, ttl time.Duration, token int64) *node.Op {
+		return &node.Op{Kind: node.Extend, Keys: mutex, Holder: holder, TTL: ttl, Token: token, CounterTTL: longTTL}
+	}
+	raise := func(holder string, token int64) *node.Op {
+		return &node.Op{Kind: node.Raise, Keys: mutex, Holder: holder, Token: token, CounterTTL: longTTL}
+	}
+	repair := func(holder string) *node.Op {
+		return &node.Op{Kind: node.Repair, Keys: mutex, Holder: holder, TTL: longTTL, Token: now, CounterTTL: longTTL}
+	}
+	release := func(holder string, tombstoneTTL time.Duration) *node.Op {
+		return &node.Op{Kind: node.Release, Keys: mutex, Holder: holder, TombstoneTTL: tombstoneTTL}
 	}
 	held := func(v node.Vote) bool {
 		return v.Verdict == node.Refused && v.Reason == node.Held && v.Holder == "a" && v.TTL > longTTL-time.Minute && v.TTL <= longTTL
@@ -26,10 +39,16 @@ func Table(t *testing.T, n node.Node) {
 		return func(v node.Vote) bool { return v.Verdict == node.Refused && v.Reason == why }
 	}
 	permit := func(kind node.Kind, holder string, slot int) *node.Op {
-		return &node.Op{Kind: kind, Primitive: node.Semaphore, Keys: []node.Keys{keys.For(node.Semaphore)}, Permits: 2, Slot: slot, Exact: true, Holder: holder, TTL: longTTL, CounterTTL: longTTL}
+		return &node.Op{
+			Kind: kind, Primitive: node.Semaphore, Keys: []node.Keys{keys.For(node.Semaphore)}, Permits: 2,
+			Slot: slot, Exact: true, Holder: holder, TTL: longTTL, CounterTTL: longTTL,
+		}
 	}
 	reader := func(kind node.Kind, holder string, number int64) *node.Op {
-		return &node.Op{Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder, TTL: longTTL, Floor: now, Token: ahead + number, CounterTTL: longTTL}
+		return &node.Op{
+			Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder,
+			TTL: longTTL, Floor: now, Token: ahead + number, CounterTTL: longTTL,
+		}
 	}
 	granted := func(v node.Vote) bool { return v.Verdict == node.Granted }
 	drew := func(number int64) func(v node.Vote) bool {
@@ -40,34 +59,36 @@ func Table(t *testing.T, n node.Node) {
 		op   *node.Op
 		ok   func(v node.Vote) bool
 	}{
-		{"verify of nothing", &node.Op{Kind: node.Verify, Keys: []node.Keys{keys}, Holder: "a"}, refused(node.Missing)},
-		{"extend of nothing", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, CounterTTL: longTTL}, refused(node.Missing)},
-		{"raise of nothing", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: longTTL}, refused(node.Missing)},
-		{"release of nothing", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a"}, refused(node.Missing)},
+		{"verify of nothing", &node.Op{Kind: node.Verify, Keys: mutex, Holder: "a"}, refused(node.Missing)},
+		{"extend of nothing", extend("a", longTTL, 0), refused(node.Missing)},
+		{"raise of nothing", raise("a", now), refused(node.Missing)},
+		{"release of nothing", release("a", 0), refused(node.Missing)},
 		{"the first number is the floor", acquire("a"), drew(now)},
 		{"a repeated acquire draws anew", acquire("a"), drew(now + 1)},
 		{"another holder", acquire("b"), held},
-		{"extend by another", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "b", TTL: longTTL, CounterTTL: longTTL}, held},
-		{"release by another", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "b"}, held},
-		{"raise to where it is", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 1, CounterTTL: longTTL}, func(v node.Vote) bool {
+		{"extend by another", extend("b", longTTL, 0), held},
+		{"release by another", release("b", 0), held},
+		{"raise to where it is", raise("a", now+1), func(v node.Vote) bool {
 			return v.Reason == node.Outbid && v.Number == now+1
 		}},
-		{"raise by one", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now + 2, CounterTTL: longTTL}, granted},
-		{"raise to where it was", &node.Op{Kind: node.Raise, Keys: []node.Keys{keys}, Holder: "a", Token: now, CounterTTL: longTTL}, refused(node.Outbid)},
-		{"extend with a higher token lifts the counter", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now + 10, CounterTTL: longTTL}, granted},
-		{"extend with a lower token does not lower it", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, granted},
+		{"raise by one", raise("a", now+2), granted},
+		{"raise to where it was", raise("a", now), refused(node.Outbid)},
+		{"extend with a higher token lifts the counter", extend("a", longTTL, now+10), granted},
+		{"extend with a lower token does not lower it", extend("a", longTTL, now), granted},
 		{"the next number", acquire("a"), drew(now + 11)},
-		{"a shorter extension", &node.Op{Kind: node.Extend, Keys: []node.Keys{keys}, Holder: "a", TTL: shortTTL, CounterTTL: longTTL}, granted},
+		{"a shorter extension", extend("a", shortTTL, 0), granted},
 		{"it shortened nothing", acquire("b"), held},
-		{"repair of what is there", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, granted},
-		{"repair over another", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "b", TTL: longTTL, Token: now, CounterTTL: longTTL}, held},
-		{"release leaves no mark where it finds the lock", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: longTTL}, granted},
-		{"so the holder is not gone", acquire("a"), granted},
-		{"release that leaves a mark all the same", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "a", TombstoneTTL: longTTL, ForceTombstone: true}, granted},
+		{"repair of what is there", repair("a"), granted},
+		{"repair over another", repair("b"), held},
+		{"release leaves no tombstone where it finds the lock", release("a", longTTL), granted},
+		{"so the holder can acquire again", acquire("a"), granted},
+		{"release with a forced tombstone", &node.Op{
+			Kind: node.Release, Keys: mutex, Holder: "a", TombstoneTTL: longTTL, ForceTombstone: true,
+		}, granted},
 		{"a late acquire", acquire("a"), refused(node.Tombstoned)},
-		{"a late repair", &node.Op{Kind: node.Repair, Keys: []node.Keys{keys}, Holder: "a", TTL: longTTL, Token: now, CounterTTL: longTTL}, refused(node.Tombstoned)},
-		{"a mark is one holder's", acquire("b"), granted},
-		{"release without the lock leaves a mark", &node.Op{Kind: node.Release, Keys: []node.Keys{keys}, Holder: "c", TombstoneTTL: longTTL}, refused(node.Held)},
+		{"a late repair", repair("a"), refused(node.Tombstoned)},
+		{"a tombstone is one holder's", acquire("b"), granted},
+		{"release without the lock leaves a tombstone", release("c", longTTL), refused(node.Held)},
 		{"which counts", acquire("c"), refused(node.Tombstoned)},
 		{"a permit", permit(node.Acquire, "d", 1), granted},
 		{"an acquire moves it", permit(node.Acquire, "d", 0), granted},
@@ -75,7 +96,7 @@ func Table(t *testing.T, n node.Node) {
 		{"a late acquire does not move it any more", permit(node.Acquire, "d", 1), refused(node.Tombstoned)},
 		{"repair of a permit", permit(node.Repair, "e", 1), granted},
 		{"nor one that was repaired", permit(node.Acquire, "e", 0), refused(node.Tombstoned)},
-		{"a release ends the mark", permit(node.Release, "e", 1), granted},
+		{"a release ends the tombstone", permit(node.Release, "e", 1), granted},
 		{"so the permit can be had again", permit(node.Acquire, "e", 1), granted},
 		{"a reader", reader(node.Acquire, "f", 0), granted},
 		{"another reader", reader(node.Acquire, "g", 0), granted},

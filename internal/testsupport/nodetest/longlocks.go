@@ -40,7 +40,10 @@ func checkLongLocks(t *testing.T, n node.Node, p node.Primitive) {
 	step(node.Release, false)
 	Ask(n, &node.Op{Kind: node.CopyLong, Guard: guard, Expected: record + "0", Page: page})
 	want("after a copy for another record", 0, 1)
-	reloaded := node.Op{Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2, Exact: true, TTL: longTTL}
+	reloaded := node.Op{
+		Kind: node.Acquire, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "c", Permits: 3, Slot: 2,
+		Exact: true, TTL: longTTL,
+	}
 	if p == node.Semaphore {
 		Ask(n, new(reloaded))
 	}

@@ -91,7 +91,8 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 		op := s.nextOp(p.Now())
 		va, vb := Ask(p.A, op), Ask(p.B, s.forNodeB(op))
 		if problem := diffVotes(op, va, vb); problem != "" {
-			t.Fatalf("seed %d, step %d: %s\n%v %v: %+v, ticket %+v\n%v: %+v\n%v: %+v", seed, step, problem, op.Primitive, op.Kind, *op, op.Ticket, p.A, va, p.B, vb)
+			t.Fatalf("seed %d, step %d: %s\n%v %v: %+v, ticket %+v\n%v: %+v\n%v: %+v",
+				seed, step, problem, op.Primitive, op.Kind, *op, op.Ticket, p.A, va, p.B, vb)
 		}
 		s.observeVote(op, va)
 		if op.Kind == node.Check {
@@ -182,7 +183,7 @@ func compareWakeups(t *testing.T, p Pair, a, b *inbox) {
 		}
 		p.Pass(2 * time.Millisecond)
 	}
-	t.Fatalf("the calls differ\n%v: %q\n%v: %q", p.A, a.snapshot(), p.B, b.snapshot())
+	t.Fatalf("the wake-ups differ\n%v: %q\n%v: %q", p.A, a.snapshot(), p.B, b.snapshot())
 }
 
 // diffVotes describes how two votes differ or are invalid. It returns "" if they are valid and equal.
@@ -219,7 +220,7 @@ func diffRestartStates(a, b node.RestartState) string {
 	_, recordA, _ := strings.Cut(string(a.Record), " ")
 	_, recordB, _ := strings.Cut(string(b.Record), " ")
 	if recordA != recordB || a.Age != b.Age || a.Remaining != b.Remaining || a.Behind != b.Behind {
-		return fmt.Sprintf("the memories differ: %+v and %+v", a, b)
+		return fmt.Sprintf("the restart states differ: %+v and %+v", a, b)
 	}
 	return ""
 }

@@ -22,7 +22,10 @@ func Memory(t *testing.T, n node.Node, evict func(key string)) {
 	for p := node.Mutex; p <= node.Writer; p++ {
 		checkLongLocks(t, n, p)
 		ask := func(kind node.Kind, g *node.RestartGuard, lifetime time.Duration) node.Vote {
-			op := &node.Op{Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a", TTL: shortTTL, Permits: 1, Guard: g, Lifetime: lifetime, CounterTTL: longTTL}
+			op := &node.Op{
+				Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a", TTL: shortTTL, Permits: 1,
+				Guard: g, Lifetime: lifetime, CounterTTL: longTTL,
+			}
 			op.Floor = time.Now().UnixMicro()
 			return Ask(n, op)
 		}
@@ -33,30 +36,36 @@ func Memory(t *testing.T, n node.Node, evict func(key string)) {
 			}
 		}
 		vote := ask(node.Acquire, guard, shortTTL)
-		want("silent without a record", vote.Verdict == node.Unknown && vote.Reason == node.Quarantined && vote.TTL > longTTL-time.Minute && vote.TTL <= longTTL)
-		want("new for a client that has met nobody", vote.Unresolved && vote.VotesSoon == (p == node.Mutex))
-		want("there for a client without the guard", ask(node.Acquire, nil, 0).Verdict == node.Granted)
+		want("quarantined without a record",
+			vote.Verdict == node.Unknown && vote.Reason == node.Quarantined &&
+				vote.TTL > longTTL-time.Minute && vote.TTL <= longTTL)
+		want("new for a client that has seen no vote", vote.Unresolved && vote.VotesSoon == (p == node.Mutex))
+		want("available for a client without the guard", ask(node.Acquire, nil, 0).Verdict == node.Granted)
 		guard.ObserveVote(node.Vote{Verdict: node.Refused})
 		for _, kind := range []node.Kind{node.Verify, node.Extend, node.Repair, node.Release} {
-			want("there for a "+kind.String(), ask(kind, nil, 0).Verdict == node.Granted)
+			want("available for a "+kind.String(), ask(kind, nil, 0).Verdict == node.Granted)
 		}
 
 		seen := resolve("", 0).Record
-		want("silent by its record", !seen.Votes() && seen.Unresolved() && seen.IsNew() == vote.VotesSoon)
-		want("told by another record", resolve(seen+"0", longTTL/2).Record == seen)
+		want("quarantined by its record", !seen.Votes() && seen.Unresolved() && seen.IsNew() == vote.VotesSoon)
+		want("unchanged if another record is expected", resolve(seen+"0", longTTL/2).Record == seen)
 		resolved := resolve(seen, longTTL/2)
-		want("told", !resolved.Record.Votes() && !resolved.Record.Unresolved() && resolved.Remaining > 0 && resolved.Remaining <= longTTL/2)
+		want("resolved", !resolved.Record.Votes() && !resolved.Record.Unresolved() && resolved.Remaining > 0 &&
+			resolved.Remaining <= longTTL/2)
 		vote = ask(node.Acquire, guard, shortTTL)
-		want("silent for as long as it was told", vote.Reason == node.Quarantined && !vote.Unresolved && vote.TTL > 0 && vote.TTL <= longTTL/2)
-		want("let in", resolve(resolved.Record, 0).Record.Votes())
-		want("let in once", resolve(resolved.Record, shortTTL).Record.Votes())
+		want("quarantined for the resolved time",
+			vote.Reason == node.Quarantined && !vote.Unresolved && vote.TTL > 0 && vote.TTL <= longTTL/2)
+		want("voting", resolve(resolved.Record, 0).Record.Votes())
+		want("still voting after a stale resolution", resolve(resolved.Record, shortTTL).Record.Votes())
 
-		for kind, lifetime := range map[node.Kind]time.Duration{node.Acquire: longTTL, node.Extend: 2 * longTTL, node.Repair: 3 * longTTL} {
+		for kind, lifetime := range map[node.Kind]time.Duration{
+			node.Acquire: longTTL, node.Extend: 2 * longTTL, node.Repair: 3 * longTTL,
+		} {
 			resolve("", 0) // earlier grants are unknown
-			want("there for everybody", ask(node.Acquire, guard, 0).Verdict == node.Granted)
-			want("there for a "+kind.String(), ask(kind, guard, lifetime).Verdict == node.Granted)
+			want("available with the guard", ask(node.Acquire, guard, 0).Verdict == node.Granted)
+			want("available for a "+kind.String(), ask(kind, guard, lifetime).Verdict == node.Granted)
 			remaining := resolve("", 0).Remaining
-			want("aware of how long what it granted can last", remaining > lifetime-time.Minute && remaining <= lifetime+time.Second)
+			want("aware of the lifetime of its grants", remaining > lifetime-time.Minute && remaining <= lifetime+time.Second)
 			ask(node.Release, nil, 0)
 			evict(guard.Horizon)
 		}

@@ -95,7 +95,10 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 
 // checkOp returns an operation that reads the restart record and may resolve or restart a quarantine.
 func (s *sequence) checkOp(now time.Time) *node.Op {
-	return &node.Op{Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL), Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0}
+	return &node.Op{
+		Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL),
+		Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0,
+	}
 }
 
 // clientTime returns the reading of a possibly skewed client clock, in microseconds.
@@ -139,7 +142,8 @@ func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 		Waiter:  fmt.Sprintf("waiter-%d", i),
 		Channel: channels[i%len(channels)],
 		Fair:    op.Primitive != node.Mutex || i%2 == 0,
-		Number:  pick(s.rng, 0, s.numbers[i], s.numbers[i], now.Truncate(time.Hour).UnixMicro(), now.Truncate(time.Hour).Add(2*time.Hour).UnixMicro()),
+		Number: pick(s.rng, 0, s.numbers[i], s.numbers[i], now.Truncate(time.Hour).UnixMicro(),
+			now.Truncate(time.Hour).Add(2*time.Hour).UnixMicro()),
 	}
 	t.Settled = t.Number > 0 && s.rng.IntN(3) > 0
 	t.New = !t.Settled && s.rng.IntN(4) == 0
@@ -148,7 +152,8 @@ func (s *sequence) ticket(op *node.Op, now time.Time) *node.Ticket {
 
 // timeStep returns how far to advance the clocks. It favors the expiry boundaries of locks, tickets and reservations.
 func (s *sequence) timeStep() time.Duration {
-	d := pick(s.rng, node.ReservationTTL, shortTTL, node.TicketTTL, node.TicketTTL/2, time.Duration(s.rng.Int64N(int64(time.Second))))
+	d := pick(s.rng, node.ReservationTTL, shortTTL, node.TicketTTL, node.TicketTTL/2,
+		time.Duration(s.rng.Int64N(int64(time.Second))))
 	return d.Truncate(time.Microsecond) + time.Duration(s.rng.IntN(3)-1)*pick(s.rng, time.Microsecond, time.Millisecond)
 }
 
@@ -171,7 +176,9 @@ func (s *sequence) lockKeys(p node.Primitive) (keys []node.Keys) {
 func (s *sequence) anyKey() string {
 	k := s.keys[s.rng.IntN(numNames)].For(node.Primitive(s.rng.IntN(int(node.Writer) + 1)))
 	for {
-		if key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Horizon, k.Queue, k.Waiters, k.Reservation, k.Slots, k.Expiries, k.Readers, k.Writer, k.Issued); key != "" {
+		key := pick(s.rng, k.Lock, k.Fence, guard.Record, guard.Horizon,
+			k.Queue, k.Waiters, k.Reservation, k.Slots, k.Expiries, k.Readers, k.Writer, k.Issued)
+		if key != "" {
 			return key
 		}
 	}

@@ -41,7 +41,8 @@ func StartStill(tb testing.TB, now time.Time) (*Server, *Clock) {
 	tb.Cleanup(func() { _ = file.Close() })
 	c := &Clock{tb: tb, file: file}
 	c.Set(now)
-	s := StartAt(tb, "127.0.0.1:"+FreePort(tb), []string{"env", "LD_PRELOAD=" + library, "CLOCK_FILE=" + file.Name()}, "--enable-debug-command yes")
+	env := []string{"env", "LD_PRELOAD=" + library, "CLOCK_FILE=" + file.Name()}
+	s := StartAt(tb, "127.0.0.1:"+FreePort(tb), env, "--enable-debug-command yes")
 	s.WaitUp()
 	if err := s.DB.Do(tb.Context(), "DEBUG", "SET-ACTIVE-EXPIRE", "0").Err(); err != nil {
 		tb.Fatal(err)

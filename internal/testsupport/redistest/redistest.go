@@ -96,7 +96,9 @@ func newServer(tb testing.TB, addr string) *Server {
 func (s *Server) Restart() {
 	s.tb.Helper()
 	host, port, _ := net.SplitHostPort(s.Addr)
-	args := append([]string{"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir()}, supportedArgs(s.args)...)
+	args := append([]string{
+		"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir(),
+	}, supportedArgs(s.args)...)
 	args = slices.Concat(s.wrapper, args)
 	s.cmd = exec.Command(args[0], args[1:]...)
 	if err := s.cmd.Start(); err != nil {

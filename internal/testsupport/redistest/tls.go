@@ -22,7 +22,9 @@ func StartTLS(tb testing.TB, args ...string) (s *Server, addr, cert, key string)
 	Require(tb)
 	port := FreePort(tb)
 	cert, key = Certificate(tb)
-	s = Start(tb, 1, append([]string{"--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert}, args...)...)[0]
+	s = Start(tb, 1, append([]string{
+		"--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert,
+	}, args...)...)[0]
 	return s, "127.0.0.1:" + port, cert, key
 }
 

@@ -28,7 +28,7 @@ func (s *Server) ACL(tb testing.TB, rule string) {
 	tb.Helper()
 	words := strings.Fields(rule)
 	if slices.Contains(words, "resetchannels") && strings.Contains(version(), " v=6.0.") {
-		tb.Skip("Redis 6.0 has no rights on channels")
+		tb.Skip("Redis 6.0 has no channel permissions")
 	}
 	args := []any{"ACL", "SETUSER"}
 	for _, word := range supportedArgs(words) {

@@ -58,7 +58,8 @@ func (h *History) hasWitness(a *acquisition, client int) bool {
 	}
 	for i := range h.plan.nodesOf(client) {
 		faulty := slices.ContainsFunc(h.plan.Faults, func(f Fault) bool {
-			return f.At <= h.now() && (f.affects(max(f.At, a.called), client, i) || f.Kind < Pause && f.affects(max(f.At, a.called), a.client, i))
+			at := max(f.At, a.called)
+			return f.At <= h.now() && (f.affects(at, client, i) || f.Kind < Pause && f.affects(at, a.client, i))
 		})
 		if !faulty && h.net.hasLease(i, a.lock, a.lease.Holder()) {
 			return true

@@ -14,11 +14,16 @@ func (g *generator) planSimultaneousTries(p *Plan) {
 	lock := g.lock()
 	lock.Permits = min(lock.Permits, 1) // planBurst covers slot conflicts
 	for i := range 2 + g.IntN(1<<g.IntN(5)) {
-		try := Task{After: g.upTo(ms), Lock: lock, TTL: 5*time.Second + time.Duration(i)*ms, Do: g.oneIn(2), Actions: []Action{{After: time.Second}}}
+		try := Task{
+			After: g.upTo(ms), Lock: lock, TTL: 5*time.Second + time.Duration(i)*ms, Do: g.oneIn(2),
+			Actions: []Action{{After: time.Second}},
+		}
 		p.Clients = append(p.Clients, Client{Rate: g.rate(), Latency: g.upTo(ms), Callers: []Caller{{try}}})
 	}
 	for _, i := range g.Perm(p.Nodes)[:g.IntN(p.Nodes-p.quorum()+1)] {
-		p.Faults = append(p.Faults, Fault{For: 3 * time.Second, Kind: []FaultKind{Stop, Freeze, Cut, Slow}[g.IntN(4)], Node: i, Client: -1})
+		p.Faults = append(p.Faults, Fault{
+			For: 3 * time.Second, Kind: []FaultKind{Stop, Freeze, Cut, Slow}[g.IntN(4)], Node: i, Client: -1,
+		})
 	}
 }
 

@@ -45,8 +45,9 @@ type sentCall struct {
 // drawDelivery chooses the delays and the fault of the batch.
 func (b *batch) drawDelivery() {
 	p := b.net.plan
-	far := p.Clients[b.client].Latency
-	b.queued, b.outbound, b.inbound = time.Duration(1+b.pick(1, 1e5)), far+b.skewedDelay(2, p.Jitter), far+b.skewedDelay(3, p.Jitter)
+	latency := p.Clients[b.client].Latency
+	b.queued = time.Duration(1 + b.pick(1, 1e5))
+	b.outbound, b.inbound = latency+b.skewedDelay(2, p.Jitter), latency+b.skewedDelay(3, p.Jitter)
 	if b.pick(4, 2) == 0 { // spend most of the delay in the queue
 		b.queued, b.outbound = b.outbound, b.queued
 	}

@@ -33,7 +33,9 @@ func (g *generator) addEnvironment(p *Plan) {
 	case p.Guard:
 		g.addRestarts(p, g.upTo(3*time.Second), g.IntN(p.Nodes), g.IntN(4))
 	case g.oneIn(5): // assumption "Memory": without the guard, a master stays down until its locks expire
-		p.Faults = append(p.Faults, Fault{At: g.upTo(3 * time.Second), For: p.longestTTL(-1) + 100*ms, Kind: Wipe, Node: g.IntN(p.Nodes)})
+		p.Faults = append(p.Faults, Fault{
+			At: g.upTo(3 * time.Second), For: p.longestTTL(-1) + 100*ms, Kind: Wipe, Node: g.IntN(p.Nodes),
+		})
 	}
 }
 
@@ -99,6 +101,9 @@ func (g *generator) planBareMajority(p *Plan) {
 // waiting assumes shorter round trips ("Latency").
 func (g *generator) planHighLatency(p *Plan) {
 	p.Timeout, p.Guard, p.Deployed = 5*time.Second, p.Nodes > 1, true
-	task := Task{Lock: g.lock(), TTL: time.Minute, Extend: true, Actions: []Action{{Kind: Extend, TTL: time.Minute}, {After: time.Minute}}}
+	task := Task{
+		Lock: g.lock(), TTL: time.Minute, Extend: true,
+		Actions: []Action{{Kind: Extend, TTL: time.Minute}, {After: time.Minute}},
+	}
 	p.Clients = []Client{{Rate: g.rate(), Latency: 500*ms + g.upTo(time.Second), Callers: []Caller{{task}}}}
 }

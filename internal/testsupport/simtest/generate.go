@@ -132,7 +132,10 @@ func (g *generator) task() Task {
 		task.MaxHold = task.MinHold + 10*ms + g.upTo(task.TTL)
 	}
 	for range g.IntN(5) {
-		task.Actions = append(task.Actions, Action{After: g.upTo(300 * ms), Kind: []ActionKind{Use, Extend, Extend, Verify, Downgrade}[g.IntN(5)], TTL: 10*ms + g.upTo(2*time.Second)})
+		task.Actions = append(task.Actions, Action{
+			After: g.upTo(300 * ms), Kind: []ActionKind{Use, Extend, Extend, Verify, Downgrade}[g.IntN(5)],
+			TTL: 10*ms + g.upTo(2*time.Second),
+		})
 	}
 	return task
 }

@@ -123,7 +123,9 @@ func (h *History) recordVote(l *link, sent time.Duration, op *node.Op, v node.Vo
 		return
 	}
 	h.trackRestarts(l, op, v)
-	h.events = append(h.events, event{at: h.now(), client: l.client, caller: -1, node: l.node, op: op, vote: v, transit: h.now() - sent})
+	h.events = append(h.events, event{
+		at: h.now(), client: l.client, caller: -1, node: l.node, op: op, vote: v, transit: h.now() - sent,
+	})
 	if op.Kind == node.Acquire {
 		h.byHolder[op.Holder] = h.byTTL[op.TTL]
 		if v.Verdict != node.Unknown {
@@ -172,7 +174,8 @@ func (h *History) recordCall(task *Task, client, caller int) *acquisition {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a := &acquisition{
-		lock: task.Lock, client: client, caller: caller, longestTTL: task.longestTTL(), minHold: task.MinHold, usesDo: task.Do, hasDeadline: task.Wait > 0,
+		lock: task.Lock, client: client, caller: caller, longestTTL: task.longestTTL(), minHold: task.MinHold,
+		usesDo: task.Do, hasDeadline: task.Wait > 0,
 		called: h.now(), settledOn: make([]bool, h.plan.Nodes),
 	}
 	h.acquisitions = append(h.acquisitions, a)
@@ -253,12 +256,16 @@ func (h *History) recordRelease(a *acquisition, err error) {
 func (h *History) recordLoss(a *acquisition, cause error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.events = append(h.events, event{at: h.now(), client: a.client, caller: a.caller, async: true, text: fmt.Sprintf("lost its lease: %v", cause)})
+	h.events = append(h.events, event{
+		at: h.now(), client: a.client, caller: a.caller, async: true,
+		text: fmt.Sprintf("lost its lease: %v", cause),
+	})
 	if a.ended == 0 {
 		a.ended = h.now()
 	}
 	a.free = max(h.now(), a.granted+a.minHold) + expirySlack
-	if a.usesDo && errors.Is(cause, redlock.ErrClosed) || !h.plan.reachesQuorum(a.client, h.now()) { // a closing client may not wait for the functions passed to Do
+	// A closing client may not wait for the functions passed to Do.
+	if a.usesDo && errors.Is(cause, redlock.ErrClosed) || !h.plan.reachesQuorum(a.client, h.now()) {
 		a.free = h.now() + a.longestTTL
 	}
 	h.checkLoss(a, cause)

@@ -56,7 +56,8 @@ func (h *History) checkReleased() {
 		if mine && a.handover != nil && !h.releasesPredecessor(a.handover.to) {
 			continue // a detached lock stays until it expires
 		}
-		if mine && (a.ended == 0 || a.ended > h.now()-expirySlack) || tooLate[e.op.Holder] || h.plan.faultEnd(e.at-e.transit+e.op.TTL, e.client, e.node, Stop, Wipe, Freeze, Cut, Pause, Kill) > 0 {
+		if mine && (a.ended == 0 || a.ended > h.now()-expirySlack) || tooLate[e.op.Holder] ||
+			h.plan.faultEnd(e.at-e.transit+e.op.TTL, e.client, e.node, Stop, Wipe, Freeze, Cut, Pause, Kill) > 0 {
 			continue
 		}
 		if slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.node == e.node && e.at-e.transit <= w.at && w.at <= e.at }) {

@@ -36,12 +36,14 @@ func (h *History) checkOrder(a *acquisition) {
 	taken, ahead := 0, 0
 	for _, o := range h.acquisitions {
 		switch {
-		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits: // waiters with different permit counts compete for different slots
+		// Waiters with different permit counts compete for different slots.
+		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits:
 		case o.isHeld():
-			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot that a cannot have
+			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot beyond this semaphore's permits
 				taken++
 			}
-		case o.isWaiting() && o.settled != 0 && o.settled < a.called && h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
+		case o.isWaiting() && o.settled != 0 && o.settled < a.called &&
+			h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++
 			if o.lock.excludes(a.lock) {
 				h.violatef("I8: %v has %v, and %v waits for %v since before", a, a.lock, o, o.lock)
@@ -65,7 +67,7 @@ func (h *History) checkProgress(a *acquisition) {
 	}
 }
 
-// busyUntil returns the last time at which others held any part of the lock that a requests. The caller holds mu.
+// busyUntil returns the last time at which others held any part of the requested lock. The caller holds mu.
 func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	if a.isReader() {
 		return h.writersUntil(a)
@@ -96,7 +98,7 @@ func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	return until
 }
 
-// heldUntil returns the last time, up to now, at which a may have blocked others.
+// heldUntil returns the last time, up to now, at which the acquisition may have blocked others.
 func (a *acquisition) heldUntil(now time.Duration) time.Duration {
 	if a.free == 0 || a.free > now {
 		return now
@@ -104,7 +106,7 @@ func (a *acquisition) heldUntil(now time.Duration) time.Duration {
 	return a.free
 }
 
-// writersUntil returns the last time at which a holding or waiting writer blocked the reader a. The caller holds mu.
+// writersUntil returns the last time at which a holding or waiting writer blocked the reader. The caller holds mu.
 func (h *History) writersUntil(a *acquisition) (until time.Duration) {
 	for _, o := range h.acquisitions {
 		switch {
@@ -132,7 +134,8 @@ func (h *History) outageUntil() (until time.Duration) {
 		if since > 0 {
 			until = max(until, min(now, since+h.plan.longestTTL(i)))
 		}
-		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) { // unreleased locks remain until they expire
+		// Unreleased locks remain until they expire.
+		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) {
 			until = max(until, min(now, c.CloseAt+h.plan.longestTTL(i)))
 		}
 	}

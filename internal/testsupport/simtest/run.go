@@ -53,7 +53,8 @@ func Run(t *testing.T, p *Plan) (h *History) {
 
 func newHistory(p *Plan) *History {
 	h := &History{
-		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{}, byHolder: map[string]*acquisition{}, slots: map[string][]int{},
+		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{},
+		byHolder: map[string]*acquisition{}, slots: map[string][]int{},
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{},
 		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}
@@ -71,13 +72,17 @@ type simulation struct {
 // connect creates client i.
 func (sim *simulation) connect(t *testing.T, i int) {
 	t.Helper()
-	own := &clock{seed: mix(sim.plan.Seed, uint64(i)), start: sim.start, rate: sim.plan.Clients[i].Rate, offset: sim.plan.Clients[i].Offset}
+	own := &clock{
+		seed: mix(sim.plan.Seed, uint64(i)), start: sim.start, rate: sim.plan.Clients[i].Rate,
+		offset: sim.plan.Clients[i].Offset,
+	}
 	links := make([]node.Node, sim.plan.nodesOf(i))
 	for j, m := range sim.net.masters[:len(links)] {
 		links[j] = &link{net: sim.net, client: i, node: j, clock: own, conn: m.Connect(sim.plan.timeout())}
 	}
 	opts := []redlock.ClientOption{
-		redlock.WithNodeTimeout(sim.plan.timeout()), redlock.WithRestartGuard(sim.plan.Guard), redlock.WithLogger(slog.New(slog.DiscardHandler)),
+		redlock.WithNodeTimeout(sim.plan.timeout()), redlock.WithRestartGuard(sim.plan.Guard),
+		redlock.WithLogger(slog.New(slog.DiscardHandler)),
 		bridge.Redlock.WithRand(own.Int64N),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
 	}

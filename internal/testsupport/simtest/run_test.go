@@ -1,6 +1,7 @@
 package simtest_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 var (
 	seeds = flag.Int("seeds", 20, "number of schedules of every kind")
 	first = flag.Uint64("seed", 1, "the first seed; 0: a random one")
-	out   = flag.String("out", "", "folder for a schedule that fails: plan.json, timeline.txt, store.html")
-	raw   = flag.Bool("raw", false, "do not look for a shorter schedule that fails too")
+	out   = flag.String("out", "", "directory for a failing schedule: plan.json, timeline.txt, store.html")
+	raw   = flag.Bool("raw", false, "do not shrink a failing schedule")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -35,20 +36,31 @@ func TestSimulation(t *testing.T) {
 	for _, kind := range simtest.Kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			for i := range uint64(*seeds) {
+			for i := range uint64(scheduleCount()) {
 				if failed.Load() {
 					return
 				}
 				p := simtest.Generate(kind, seed+i)
 				if h := simtest.Run(t, p); len(h.Violations()) > 0 {
 					failed.Store(true)
-					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d", i+1, h.Violations()[0], kind, p.Seed)
+					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d",
+						i+1, h.Violations()[0], kind, p.Seed)
 					explain(t, p, h)
 					return
 				}
 			}
 		})
 	}
+}
+
+// scheduleCount returns the number of schedules per kind. The -short flag lowers only the default.
+func scheduleCount() int {
+	explicit := false
+	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "seeds" })
+	if testing.Short() && !explicit {
+		return 3
+	}
+	return *seeds
 }
 
 // explain shrinks, logs and saves a failing schedule, as the flags request.
@@ -110,7 +122,7 @@ func TestRun_DetectsExcessDrift(t *testing.T) {
 			}
 		}
 	}
-	t.Error("leases outlived their locks in 100 schedules, and nobody saw it")
+	t.Error("leases outlived their locks in 100 schedules, but no check failed")
 }
 
 // FuzzSchedules runs generated plans with arbitrary parts removed.
@@ -139,7 +151,9 @@ func TestRun_Regressions(t *testing.T) {
 				t.Fatal(err)
 			}
 			var p simtest.Plan
-			if err := json.Unmarshal(text, &p); err != nil {
+			dec := json.NewDecoder(bytes.NewReader(text))
+			dec.DisallowUnknownFields() // a renamed field would silently change the plan
+			if err := dec.Decode(&p); err != nil {
 				t.Fatal(err)
 			}
 			h := simtest.Run(t, &p)
@@ -152,6 +166,9 @@ func TestRun_Regressions(t *testing.T) {
 
 // A few runs may differ, because events that reach a client in the same nanosecond are unordered.
 func TestRun_Deterministic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs a large sample of schedules")
+	}
 	const each = 10
 	var differences []string
 	for _, kind := range simtest.Kinds {
@@ -166,7 +183,7 @@ func TestRun_Deterministic(t *testing.T) {
 		}
 	}
 	if all := each * len(simtest.Kinds); len(differences) > all/5 {
-		t.Errorf("%d of %d schedules cannot be played again:\n%s", len(differences), all, strings.Join(differences, "\n"))
+		t.Errorf("%d of %d schedules are not reproducible:\n%s", len(differences), all, strings.Join(differences, "\n"))
 	}
 }
 

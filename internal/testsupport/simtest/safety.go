@@ -100,7 +100,8 @@ func (h *History) checkLoss(a *acquisition, cause error) {
 	case strings.Contains(cause.Error(), "its time ran out"), strings.Contains(cause.Error(), "the maximum hold"):
 		h.checkMajority(a)
 	case errors.Is(cause, redlock.ErrLeaseLost) && !slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.at >= a.called }):
-		h.violatef("I4: %v loses %v before its deadline, %d of %d masters have it: %v", a, a.lock, h.countMasters(a), h.plan.Nodes, cause)
+		h.violatef("I4: %v loses %v before its deadline, %d of %d masters have it: %v",
+			a, a.lock, h.countMasters(a), h.plan.Nodes, cause)
 	}
 }
 
@@ -116,11 +117,13 @@ func (h *History) wipedSince(master int, since time.Duration) bool {
 
 // checkErrorClass checks that err correctly distinguishes contention from an outage (I7). The caller holds mu.
 func (h *History) checkErrorClass(a *acquisition, err error) {
-	held, outage, closed := errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrNoQuorum), errors.Is(err, redlock.ErrClosed)
+	held, outage := errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrNoQuorum)
+	closed := errors.Is(err, redlock.ErrClosed)
 	switch {
 	case !held && !outage && !closed || held && outage:
 		h.violatef("I7: %v is told neither of contention nor of an outage, or of both: %v", a, err)
-	case outage && h.plan.Loss == 0 && h.now()-a.called > 2*h.plan.timeout() && h.plan.keptQuorum(a.client, a.called-maxBackoff, h.now()):
+	case outage && h.plan.Loss == 0 && h.now()-a.called > 2*h.plan.timeout() &&
+		h.plan.keptQuorum(a.client, a.called-maxBackoff, h.now()):
 		h.violatef("I7: %v is told of an outage, and there was none: %v", a, err)
 	case held && h.now()-a.called > 2*time.Second && h.plan.isolated(a.client, a.called-h.plan.timeout(), h.now()):
 		h.violatef("I7: %v is told of contention in an outage: %v", a, err)

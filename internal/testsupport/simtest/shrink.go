@@ -61,12 +61,15 @@ type reduction func(p *Plan) bool
 // remaining indexes stay valid.
 func reductions(p *Plan) (all []reduction) {
 	for i := range slices.Backward(p.Clients) {
-		all = append(all, func(p *Plan) bool { return reset(&p.Clients[i].Callers) })
+		all = append(all,
+			func(p *Plan) bool { return reset(&p.Clients[i].Callers) })
 	}
 	for i := range slices.Backward(p.Faults) {
 		all = append(all, func(p *Plan) bool { p.Faults = slices.Delete(p.Faults, i, i+1); return true })
 	}
-	all = append(all, func(p *Plan) bool { return reset(&p.Loss) }, func(p *Plan) bool { return reset(&p.Offsets) })
+	all = append(all,
+		func(p *Plan) bool { return reset(&p.Loss) },
+		func(p *Plan) bool { return reset(&p.Offsets) })
 	for i, c := range p.Clients {
 		for j, tasks := range c.Callers {
 			all = append(all, func(p *Plan) bool { return j < len(p.Clients[i].Callers) && reset(&p.Clients[i].Callers[j]) })
@@ -74,8 +77,11 @@ func reductions(p *Plan) (all []reduction) {
 				all = append(all, taskReductions(i, j, k, len(tasks[k].Actions))...)
 			}
 		}
-		all = append(all, func(p *Plan) bool { return reset(&p.Clients[i].NoPubSub) }, func(p *Plan) bool { return reset(&p.Clients[i].CloseAt) },
-			func(p *Plan) bool { return reset(&p.Clients[i].Offset) }, func(p *Plan) bool { return reset(&p.Clients[i].CloseTimeout) },
+		all = append(all,
+			func(p *Plan) bool { return reset(&p.Clients[i].NoPubSub) },
+			func(p *Plan) bool { return reset(&p.Clients[i].CloseAt) },
+			func(p *Plan) bool { return reset(&p.Clients[i].Offset) },
+			func(p *Plan) bool { return reset(&p.Clients[i].CloseTimeout) },
 			func(p *Plan) bool { return reset(&p.Clients[i].OmitsLastNode) })
 	}
 	return all
@@ -111,9 +117,13 @@ func taskReductions(client, caller, index, actions int) (all []reduction) {
 			return false
 		}))
 	}
-	return append(all, of(func(task *Task) bool { return reset(&task.Extend) }), of(func(task *Task) bool { return reset(&task.Abandon) }),
-		of(func(task *Task) bool { return reset(&task.MinHold) }), of(func(task *Task) bool { return reset(&task.MaxHold) }),
-		of(func(task *Task) bool { return reset(&task.Tries) }), of(func(task *Task) bool { return reset(&task.Do) }),
+	return append(all,
+		of(func(task *Task) bool { return reset(&task.Extend) }),
+		of(func(task *Task) bool { return reset(&task.Abandon) }),
+		of(func(task *Task) bool { return reset(&task.MinHold) }),
+		of(func(task *Task) bool { return reset(&task.MaxHold) }),
+		of(func(task *Task) bool { return reset(&task.Tries) }),
+		of(func(task *Task) bool { return reset(&task.Do) }),
 		of(func(task *Task) bool { return reset(&task.Force) }))
 }
 

@@ -24,10 +24,12 @@ func (l *link) Listen(channel string, onMessage func(message string), state func
 		s.after(0, func() { state(errSubscribeDenied) })
 		return s.stop
 	}
-	inner := l.conn.Listen(channel, func(m string) { s.deliver(false, func() { onMessage(m) }) }, func(err error) { s.deliver(true, func() { state(err) }) })
+	unsubscribe := l.conn.Listen(channel,
+		func(m string) { s.deliver(false, func() { onMessage(m) }) },
+		func(err error) { s.deliver(true, func() { state(err) }) })
 	return func() {
 		s.stop()
-		inner()
+		unsubscribe()
 	}
 }
 

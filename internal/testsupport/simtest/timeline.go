@@ -25,7 +25,8 @@ func (h *History) Print(w io.Writer) {
 		events = append(events, event{at: f.At, client: -1, text: f.String()})
 	}
 	slices.SortStableFunc(events, func(a, b event) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.client, b.client), cmp.Compare(a.caller, b.caller), cmp.Compare(a.node, b.node), compareBool(a.async, b.async))
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.client, b.client), cmp.Compare(a.caller, b.caller),
+			cmp.Compare(a.node, b.node), compareBool(a.async, b.async))
 	})
 	for _, e := range events {
 		who, text := "", e.text
@@ -94,7 +95,10 @@ func (p *printer) formatVote(v node.Vote) string {
 	case v.Reason == node.Held:
 		text = fmt.Sprintf("held by %s for %v", p.alias(v.Holder), v.TTL)
 	case v.Verdict == node.Refused:
-		text = [...]string{node.Missing: "has nothing", node.Tombstoned: "has withdrawn", node.Outbid: "outbid", node.Ahead: "others come first"}[v.Reason]
+		text = [...]string{
+			node.Missing: "has nothing", node.Tombstoned: "has withdrawn", node.Outbid: "outbid",
+			node.Ahead: "others come first",
+		}[v.Reason]
 	case v.Restart != nil && v.Restart.Page == nil:
 		_, state, _ := strings.Cut(string(v.Restart.Record), " ")
 		text = fmt.Sprintf("%s, locks end in %v", cmp.Or(state, "votes"), v.Restart.Remaining)

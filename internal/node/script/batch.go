@@ -17,7 +17,7 @@ const (
 
 var batch = fromText(
 	asFunction("acquire", scripts[node.Mutex][node.Acquire])+asFunction("release", scripts[node.Mutex][node.Release])+
-		read("clock fence last mutex/number mutex/batch"), nil, nil)
+		read("clock fence horizon token mutex/batch"), nil, nil)
 
 // asFunction turns a script into a Lua function of its keys and arguments.
 func asFunction(name string, s *Script) string {

@@ -60,7 +60,7 @@ func Of(op *node.Op) *Script {
 
 // A Check is the first command on a connection, and must then have at most ten words: if the password is missing, Redis
 // answers a longer command with a protocol error instead of NOAUTH.
-var check = newScript("clock record last long/index node/check", func(op *node.Op, w *Writer) {
+var check = newScript("clock quarantine horizon long/index node/check", func(op *node.Op, w *Writer) {
 	w.add(op.Guard.Record, op.Guard.Horizon, op.Guard.DetectedAt, op.Guard.Index)
 }, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.QuarantinePolicy(), op.Floor, flag(op.RestartQuarantine))
@@ -69,13 +69,13 @@ var check = newScript("clock record last long/index node/check", func(op *node.O
 	}
 })
 
-var probe = newScript("record node/probe", func(op *node.Op, w *Writer) {
+var probe = newScript("quarantine node/probe", func(op *node.Op, w *Writer) {
 	w.add(op.Guard.Record, op.Guard.DetectedAt)
 }, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.QuarantinePolicy(), op.Floor)
 })
 
-var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
+var renew = newScript("clock queue renew", rooms, func(op *node.Op, w *Writer) {
 	modes := [...]any{node.Mutex: "F", node.Semaphore: op.Permits, node.Reader: "R", node.Writer: "W"}
 	w.add(modes[op.Primitive], op.Tickets[0].Channel)
 	for _, t := range op.Tickets {
@@ -83,7 +83,7 @@ var renew = newScript("clock room renew", rooms, func(op *node.Op, w *Writer) {
 	}
 })
 
-var resume = newScript("clock fence last copies record mutex/number mutex/grant mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
+var resume = newScript("clock fence horizon copies quarantine token mutex/grant mutex/resume", all(memory, gone, fences, nexts, locks, rooms, copies, func(op *node.Op, w *Writer) {
 	w.add(op.Keys[0].Tombstone(op.Replaces))
 }), func(op *node.Op, w *Writer) {
 	grant(op, w)
@@ -92,7 +92,7 @@ var resume = newScript("clock fence last copies record mutex/number mutex/grant 
 
 var scripts = [...]map[node.Kind]*Script{
 	node.Mutex: {
-		node.Acquire: newScript("clock fence last copies record room mutex/room mutex/number mutex/grant mutex/acquire", all(memory, gone, fences, nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
+		node.Acquire: newScript("clock fence horizon copies quarantine queue mutex/queue token mutex/grant mutex/acquire", all(memory, gone, fences, nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
 			grant(op, w)
 			w.add(mutexMode(op))
 			ticketOrNone(op, w)
@@ -100,25 +100,25 @@ var scripts = [...]map[node.Kind]*Script{
 		node.Raise: newScript("fence mutex/raise", all(locks, fences), func(op *node.Op, w *Writer) {
 			w.add(op.Holder, op.Token, op.CounterTTL.Milliseconds())
 		}),
-		node.Extend: newScript("clock fence last mutex/extend", all(locks, fences, last), lengthen),
-		node.Repair: newScript("clock fence last mutex/repair", all(gone, locks, fences, last), lengthen),
-		node.Release: newScript("clock room mutex/room mutex/release", all(locks, nexts, rooms, markIfAny), func(op *node.Op, w *Writer) {
+		node.Extend: newScript("clock fence horizon mutex/extend", all(locks, fences, last), lengthen),
+		node.Repair: newScript("clock fence horizon mutex/repair", all(gone, locks, fences, last), lengthen),
+		node.Release: newScript("clock queue mutex/queue mutex/release", all(locks, nexts, rooms, markIfAny), func(op *node.Op, w *Writer) {
 			w.add(op.Holder, len(op.Keys), op.MinHold.Milliseconds(), flag(op.Rollback), op.TombstoneTTL.Milliseconds(), flag(op.ForceTombstone))
 			if t := op.Ticket; t != nil {
 				w.add(t.Waiter, mutexMode(op), t.Number, t.Channel)
 			}
 		}),
 		node.Verify: newScript("mutex/verify", locks, func(op *node.Op, w *Writer) { w.add(op.Holder) }),
-		node.Enqueue: newScript("clock room copies mutex/room mutex/join", all(nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
+		node.Enqueue: newScript("clock queue copies mutex/queue mutex/enqueue", all(nexts, locks, rooms, copies), func(op *node.Op, w *Writer) {
 			t := op.Ticket
 			w.add(t.Waiter, mutexMode(op), state(t), t.Number, t.Channel)
 		}),
 		node.Inspect: newScript("clock copies mutex/inspect", all(locks, fences, rooms, copies), func(*node.Op, *Writer) {}),
-		node.Dequeue: newScript("clock room mutex/room mutex/leave", all(nexts, locks, rooms), func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }),
+		node.Dequeue: newScript("clock queue mutex/queue mutex/dequeue", all(nexts, locks, rooms), func(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }),
 	},
-	node.Semaphore: single("single/semaphore"),
-	node.Reader:    single("single/rw single/reader"),
-	node.Writer:    single("single/rw single/writer"),
+	node.Semaphore: single("shared/semaphore"),
+	node.Reader:    single("shared/rw shared/reader"),
+	node.Writer:    single("shared/rw shared/writer"),
 }
 
 // single returns the scripts of a lock that is no mutex, and so has only one name. The files in front define its holds.
@@ -145,17 +145,17 @@ func single(front string) map[node.Kind]*Script {
 	}
 	of := map[node.Kind]*Script{}
 	for kind, step := range steps {
-		parts, keys := "clock fence room copies "+front, all(gone, fences, rooms, holds, copies, issued)
+		parts, keys := "clock fence queue copies "+front, all(gone, fences, rooms, holds, copies, issued)
 		switch kind {
 		case node.Acquire:
-			parts, keys = "record last "+parts+" single/issued", all(keys, memory)
+			parts, keys = "quarantine horizon "+parts+" shared/issued", all(keys, memory)
 		case node.Raise:
-			parts, keys = parts+" single/issued", all(keys, memory)
+			parts, keys = parts+" shared/issued", all(keys, memory)
 		case node.Extend, node.Repair:
-			parts, keys = "last "+parts+" single/issued", all(keys, last)
+			parts, keys = "horizon "+parts+" shared/issued", all(keys, last)
 		default:
 		}
-		of[kind] = newScript(parts+" single/"+kind.String(), keys, func(op *node.Op, w *Writer) {
+		of[kind] = newScript(parts+" shared/"+strings.NewReplacer("join", "enqueue", "leave", "dequeue").Replace(kind.String()), keys, func(op *node.Op, w *Writer) {
 			w.add(op.Holder, op.Permits, op.Slot, slotChoice(op))
 			step(op, w)
 		})

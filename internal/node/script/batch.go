@@ -17,12 +17,7 @@ const (
 
 var batch = fromText(
 	asFunction("acquire", scripts[node.Mutex][node.Acquire])+asFunction("release", scripts[node.Mutex][node.Release])+
-		read("clock fence horizon token mutex/batch"), nil, nil)
-
-// asFunction turns a script into a Lua function of its keys and arguments.
-func asFunction(name string, s *Script) string {
-	return "local function " + name + "(KEYS, ARGV)\n" + s.Text + "end\n"
-}
+		source("clock fence horizon token mutex/batch"), nil, nil)
 
 // isBatchable reports whether mutex/batch.lua can express op: the first attempt at a plain mutex, or its release.
 func isBatchable(op *node.Op) bool {
@@ -48,15 +43,15 @@ func isBatchable(op *node.Op) bool {
 func NextBatch(ops []*node.Op) []*node.Op {
 	ops = ops[:min(len(ops), maxBatch)]
 	for i, op := range ops {
-		if !op.Guard.Enabled() || !isBatchable(op) || !fits(op, ops[:i]) {
+		if !op.Guard.Enabled() || !isBatchable(op) || !canJoinBatch(op, ops[:i]) {
 			return ops[:max(i, 1)]
 		}
 	}
 	return ops
 }
 
-// fits reports whether op has another name than the others, and agrees with them on the arguments that they share.
-func fits(op *node.Op, others []*node.Op) bool {
+// canJoinBatch reports whether op differs from the others in its name, and agrees on the shared arguments.
+func canJoinBatch(op *node.Op, others []*node.Op) bool {
 	for _, other := range others {
 		if op.Keys[0].Lock == other.Keys[0].Lock || op.Guard != other.Guard ||
 			op.Ticket != nil && other.Ticket != nil && op.Ticket.Channel != other.Ticket.Channel {
@@ -77,7 +72,10 @@ func rowOf(op *node.Op) []any {
 	if op.Ticket != nil {
 		options = append(options, " W"...)
 	}
-	return []any{k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters, op.Holder, op.Floor, string(options)}
+	return []any{
+		k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters,
+		op.Holder, op.Floor, string(options),
+	}
 }
 
 // addBatch appends the keys and arguments of mutex/batch.lua.
@@ -95,14 +93,14 @@ func (w *Writer) addBatch(ops []*node.Op) {
 		}
 	}
 	if len(acquires) > 0 {
-		memory(ops[0], w)
+		guardKeys(ops[0], w)
 	}
 	w.addColumns(acquires, 0, acquireKeys)
 	w.addColumns(releases, 0, releaseKeys)
 	w.endKeys()
 	w.add(len(acquires), len(releases))
 	if len(acquires) > 0 {
-		w.addInterned(terms(ops[0]), channel)
+		w.addInterned(quarantinePolicy(ops[0]), channel)
 		w.addColumns(acquires, acquireKeys, len(acquires[0]))
 	}
 	w.addColumns(releases, releaseKeys, releaseKeys+1)

@@ -18,7 +18,7 @@ var copyLong = newScript("clock long/index long/copy", func(op *node.Op, w *Writ
 		w.add(e.Key)
 	}
 }, func(op *node.Op, w *Writer) {
-	w.add(string(op.Expected))
+	w.add(string(op.Expected), len(op.Page.Entries))
 	for _, e := range op.Page.Entries {
 		w.add(e.Hold, e.Remaining.Milliseconds())
 	}
@@ -29,26 +29,33 @@ var longScripts = func() (long [len(scripts)]map[node.Kind]*Script) {
 	for p, steps := range scripts {
 		long[p] = maps.Clone(steps)
 		for _, kind := range []node.Kind{node.Acquire, node.Raise, node.Extend, node.Repair, node.Verify} {
-			long[p][kind] = indexed(steps[kind], "long/update")
+			long[p][kind] = withIndex(steps[kind], "long/update")
 		}
-		long[p][node.Release] = indexed(steps[node.Release], "long/release")
+		long[p][node.Release] = withIndex(steps[node.Release], "long/release")
 	}
 	return long
 }()
 
-var resumeLong = indexed(resume, "long/update")
+var resumeLong = withIndex(resume, "long/update")
 
-// indexed wraps step in the named file, which maintains the index: see long/step.lua.
-func indexed(step *Script, name string) *Script {
-	text := read("clock copies long/index long/step") + "local function step()\n" + step.Text + "end\n" + read(name)
-	return fromText(text, all(step.keys, copies, func(op *node.Op, w *Writer) {
-		w.add(op.Guard.Record, op.Guard.Index, op.Guard.Released)
-	}), all(step.args, func(op *node.Op, w *Writer) {
-		w.add(len(op.Keys), holdMode(op), max(op.TTL, op.MinHold).Milliseconds())
-	}))
+// withIndex wraps step in the named file, which maintains the index: see long/step.lua.
+func withIndex(step *Script, name string) *Script {
+	text := asFunction("step", step) + source("clock copies long/index long/step "+name)
+	return fromText(text, concat(step.keys, indexKeys, copyKeys), concat(indexArgs, step.args))
 }
 
-// holdMode returns the MODE argument of long/step.lua.
+// numIndexKeys is the number of keys that indexKeys appends.
+const numIndexKeys = 3
+
+func indexKeys(op *node.Op, w *Writer) { w.add(op.Guard.Record, op.Guard.Index, op.Guard.Released) }
+
+func indexArgs(op *node.Op, w *Writer) {
+	keys, _ := Split(w.args)
+	stepKeys := len(keys) - numIndexKeys - len(op.Keys)
+	w.add(stepKeys, len(op.Keys), holdMode(op), max(op.TTL, op.MinHold).Milliseconds())
+}
+
+// holdMode returns the mode argument of long/step.lua.
 func holdMode(op *node.Op) any {
 	switch {
 	case op.Primitive == node.Reader:

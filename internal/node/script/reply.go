@@ -10,18 +10,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Codes of the scripts' replies. They are the first number of a list: see the headers of the scripts.
-const (
-	codeRefused = 0
-	codeGranted = 1
-	codeOutbid  = 2
-	codeAhead   = 3
-	codeGone    = -1
-	codeSilent  = -2
-)
-
 // Decode turns a script's reply into a vote. A reply of an unknown shape is an error, never a grant: if the replies are
-// out of step, it may belong to another command.
+// out of sync, it may belong to another command.
 func Decode(op *node.Op, reply any) node.Vote {
 	var v node.Vote
 	ok := false
@@ -35,7 +25,7 @@ func Decode(op *node.Op, reply any) node.Vote {
 		case op.Kind == node.Probe:
 			v, ok = decodeServer(r)
 		case op.Kind == node.Check:
-			v, ok = decodeMemory(r)
+			v, ok = decodeRestartState(r)
 		case op.Kind == node.ListLong:
 			v, ok = decodePage(r)
 		case len(r) > 0:
@@ -49,7 +39,8 @@ func Decode(op *node.Op, reply any) node.Vote {
 }
 
 func unexpected(op *node.Op, reply any) node.Vote {
-	return node.Unanswered(fmt.Errorf("unexpected reply to %v: %.100v; check that the address is that of a Redis master", op.Kind, reply))
+	return node.Unanswered(fmt.Errorf(
+		"unexpected reply to %v: %.100v; check that the address is that of a Redis master", op.Kind, reply))
 }
 
 // decodeGrant reads a single number, which means granted. For the acquire of a mutex, it is the number drawn.
@@ -60,12 +51,12 @@ func decodeGrant(op *node.Op, n int64) (node.Vote, bool) {
 	case node.Enqueue, node.ListLong:
 		return node.Vote{}, false
 	case node.CopyLong:
-		if n == 0 {
+		if n == codeRefused {
 			return node.Vote{Verdict: node.Refused, Reason: node.Ahead}, true
 		}
 		fallthrough
 	default:
-		return node.Vote{Verdict: node.Granted}, n == 1
+		return node.Vote{Verdict: node.Granted}, n == codeGranted
 	}
 }
 
@@ -85,9 +76,10 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	}
 	v := node.Vote{Verdict: node.Refused}
 	switch code := n[0]; {
-	case code == codeSilent && len(n) == 4:
-		return node.Abstention(millis(n[2]), millis(n[1]), n[3] != 2, n[3] == 1), op.Kind == node.Acquire && n[1] >= 0
-	case code == codeGone && len(n) == 1:
+	case code == codeQuarantined && len(n) == 4:
+		v = node.Abstention(millis(n[2]), millis(n[1]), n[3] != quarantineResolved, n[3] == quarantineNew)
+		return v, op.Kind == node.Acquire && n[1] >= 0
+	case code == codeTombstoned && len(n) == 1:
 		v.Reason = node.Tombstoned
 		return v, op.Kind == node.Acquire || op.Kind == node.Repair
 	case code == codeOutbid && len(n) == 3:
@@ -107,8 +99,7 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	}
 }
 
-// decodeRefusal reads a refusal because of another holder. n has how long this holder has left, and which name it has,
-// or whether there are more holders. After an acquire, the ticket follows.
+// decodeRefusal reads a reply with codeRefused. n holds the numbers that follow the holder.
 func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	want := 2
 	if op.Kind == node.Acquire {
@@ -121,7 +112,7 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	if op.Primitive != node.Mutex {
 		v.NameIndex, v.Shared = 0, n[1] == 1
 	}
-	if holder == "" && n[0] == -2 { // this is PTTL of a missing key
+	if holder == "" && n[0] == pttlMissing {
 		v.Reason = node.Missing
 		return v, op.Replaces != "" || op.Kind != node.Acquire && op.Kind != node.Repair
 	}
@@ -133,8 +124,8 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	return v, true
 }
 
-// decodeMemory reads the reply to a Check.
-func decodeMemory(reply []any) (node.Vote, bool) {
+// decodeRestartState reads the reply to a Check.
+func decodeRestartState(reply []any) (node.Vote, bool) {
 	if len(reply) != 6 {
 		return node.Vote{}, false
 	}
@@ -143,11 +134,14 @@ func decodeMemory(reply []any) (node.Vote, bool) {
 	if !isText || !areNumbers {
 		return node.Vote{}, false
 	}
-	m := node.RestartState{Record: node.Record(record), Age: millis(n[0]), Remaining: millis(n[1]), Longest: millis(n[2]), Behind: millis(n[3]), Indexed: n[4]}
+	m := node.RestartState{
+		Record: node.Record(record), Age: millis(n[0]), Remaining: millis(n[1]), Longest: millis(n[2]),
+		Behind: millis(n[3]), Indexed: n[4],
+	}
 	return node.Vote{Verdict: node.Granted, Restart: &m}, true
 }
 
-// decodePage reads the reply to a List.
+// decodePage reads the reply to a ListLong.
 func decodePage(reply []any) (node.Vote, bool) {
 	if len(reply)%3 != 2 {
 		return node.Vote{}, false
@@ -195,11 +189,15 @@ func decodeServer(reply []any) (node.Vote, bool) {
 	}
 	now, areNumbers := numbers(reply[:2])
 	record, isText := reply[2].(string)
-	info, isToo := reply[3].(string)
-	if !areNumbers || !isText || !isToo {
+	info, isInfo := reply[3].(string)
+	if !areNumbers || !isText || !isInfo {
 		return node.Vote{}, false
 	}
-	server := &node.Server{Time: time.Unix(now[0], now[1]*int64(time.Microsecond)), Record: node.Record(record), Info: map[string]string{}}
+	server := &node.Server{
+		Time:   time.Unix(now[0], now[1]*int64(time.Microsecond)),
+		Record: node.Record(record),
+		Info:   map[string]string{},
+	}
 	for line := range strings.Lines(info) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
 			server.Info[name] = value
@@ -219,7 +217,7 @@ func numbers(list []any) ([]int64, bool) {
 	return n, true
 }
 
-// isIndex reports whether n can be an index, a slot or a place.
+// isIndex reports whether n can be an index, a slot or a position.
 func isIndex(n int64) bool { return n >= 0 && n <= math.MaxInt32 }
 
 func millis(n int64) time.Duration {

@@ -8,7 +8,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-func TestDecode(t *testing.T) {
+func TestDecode_KnownReplies(t *testing.T) {
 	mutex := func(k node.Kind) *node.Op { return &node.Op{Kind: k} }
 	semaphore := func(k node.Kind) *node.Op { return &node.Op{Kind: k, Primitive: node.Semaphore} }
 	for _, tt := range []struct {
@@ -46,8 +46,8 @@ func list(of ...any) []any {
 	return of
 }
 
-// If replies are out of step, a reply may belong to another command. It must never be a vote.
-func TestAnUnknownReplyIsAnErrorAndNoVote(t *testing.T) {
+// If replies are out of sync, a reply may belong to another command. It must never be a vote.
+func TestDecode_RejectsUnknownReply(t *testing.T) {
 	for p := node.Mutex; p <= node.Writer; p++ {
 		for kind := node.Acquire; kind <= node.Dequeue; kind++ {
 			for _, reply := range []any{
@@ -65,7 +65,7 @@ func TestAnUnknownReplyIsAnErrorAndNoVote(t *testing.T) {
 }
 
 // A reply that fits one step must not count for another.
-func TestAReplyOfAnotherStepIsNoVote(t *testing.T) {
+func TestDecode_RejectsReplyOfAnotherKind(t *testing.T) {
 	for _, tt := range []struct {
 		op    node.Op
 		reply any

@@ -2,22 +2,22 @@ package script
 
 import "github.com/redquorum/locks/internal/node"
 
-// Writer turns operations into commands, and uses its memory again for each of them. Names and holders are arguments,
-// never part of a script's text. A Writer is for one goroutine.
+// Writer turns operations into commands, reusing one buffer for all of them. Names and holders are arguments,
+// never part of a script's text. A Writer is not safe for concurrent use.
 type Writer struct {
 	args  []any
 	boxed map[string]any // see addInterned
 }
 
-// Command returns the command that runs the operation's script. It is EVALSHA, or EVAL with the whole text for a server
-// that does not know the script. The command is valid until the next call.
-func (w *Writer) Command(op *node.Op, whole bool) []any { return w.Batch([]*node.Op{op}, whole) }
+// Command returns the command that runs the operation's script. It is EVALSHA or, if withText is set, EVAL for a
+// server that has not cached the script. The command is valid until the next call.
+func (w *Writer) Command(op *node.Op, withText bool) []any { return w.Batch([]*node.Op{op}, withText) }
 
 // Batch is like [Writer.Command] for a result of [NextBatch].
-func (w *Writer) Batch(ops []*node.Op, whole bool) []any {
+func (w *Writer) Batch(ops []*node.Op, withText bool) []any {
 	s := Of(ops[0])
 	w.args = w.args[:0]
-	if whole {
+	if withText {
 		w.add("eval", s.Text)
 	} else {
 		w.addInterned("evalsha", s.Digest)

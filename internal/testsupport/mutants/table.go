@@ -27,24 +27,24 @@ var mutants = []mutant{
 	{"the drift allowance is added", "internal/drift/drift.go", "ttl - elapsed - Allowance", "ttl - elapsed + Allowance", schedules(100)},
 	{"validity counts from the reply", acquire, "res = e.timed(res, req.TTL, start)", "res = e.timed(res, req.TTL, e.clock.Now())", schedules(500)},
 	{"an extension's validity counts from the reply", claim, "e.timed(res, x.ttl, x.start)", "e.timed(res, x.ttl, e.clock.Now())", schedules(500)},
-	{"an extension shortens the lock on the nodes", lua + "mutex/extend.lua", "math.max(lives[i], ARGV[2])", "ARGV[2]",
+	{"an extension shortens the lock on the nodes", lua + "mutex/extend.lua", "math.max(remaining[i], ttl)", "ttl",
 		test("./redlock", "TestAShorterExtensionEndsTheLeaseEarlierAndTheKeysKeepTheirPromise")},
 
 	// Majorities.
 	{"a minority is enough", tally, "return n/2 + 1", "return max(1, n/2)", schedules(100)},
 	{"a semaphore counts holders on each node", acquire, "if res.Won() && req.Primitive == node.Semaphore {", "if len(e.nodes) == 0 {", schedules(500)},
-	{"an extension sets the lock again where it was lost", lua + "mutex/extend.lua", "  local holder = ", "  redis.call('SET', KEYS[i], ARGV[1], 'NX', 'PX', ARGV[2])\n  local holder = ", schedules(5000)},
+	{"an extension sets the lock again where it was lost", lua + "mutex/extend.lua", "  local other = ", "  redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)\n  local other = ", schedules(5000)},
 	{"a group looks at its first name only", lua + "mutex/acquire.lua", "for i = 1, names do\n    local lock", "for i = 1, 1 do\n    local lock", schedules(100)},
 
 	// Tokens.
 	{"the token is the highest number, whoever knows it", "internal/quorum/token.go", "if Most(agreed) {", "if agreed != nil {", schedules(500)},
-	{"a raise accepts a counter that is there already", lua + "mutex/raise.lua", "number >= tonumber(ARGV[2])", "number > tonumber(ARGV[2])",
+	{"a raise accepts a counter that is there already", lua + "mutex/raise.lua", "highest >= tonumber(token)", "highest > tonumber(token)",
 		test("./internal/node/memnode", "TestTheEdgesOfEveryOperation")},
-	{"a raise of a permit accepts a counter that is there already", lua + "single/raise.lua", "counter < token", "counter <= token", edges},
-	{"a skipped number is given out twice", lua + "single/issued.lua", "number, number) == 1", "number, number)", edges},
-	{"a mutex's number counts as skipped", lua + "single/issued.lua", "redis.call('DEL', issued)", "", edges},
-	{"shared holders outbid each other", lua + "single/raise.lua", "not takeSkipped(ARGV[5])", "true", test("./redlock", "TestSharedLocks_NoRefusalWhileThereIsRoom")},
-	{"a counter that was lost begins at 1", lua + "mutex/number.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
+	{"a raise of a permit accepts a counter that is there already", lua + "shared/raise.lua", "counter < token", "counter <= token", edges},
+	{"a skipped number is given out twice", lua + "shared/issued.lua", "number, number) == 1", "number, number)", edges},
+	{"a mutex's number counts as skipped", lua + "shared/issued.lua", "redis.call('DEL', issued)", "", edges},
+	{"shared holders outbid each other", lua + "shared/raise.lua", "not takeSkipped(tokenText)", "true", test("./redlock", "TestSharedLocks_NoRefusalWhileThereIsRoom")},
+	{"a counter that was lost begins at 1", lua + "token.lua", "    number = micros\n  end\n", "  end\n  number = 1\n", schedules(500)},
 
 	// Messages that arrive late, and locks that must not stay.
 	{"a release leaves no mark for a late acquire", lua + "mutex/release.lua", "if tombstoneTTL ~= '0' and", "if false and", schedules(500)},
@@ -73,11 +73,11 @@ var mutants = []mutant{
 	{"a full queue counts as a fault of the master", "redlock/health.go", "errors.Is(v.Err, node.ErrFull)", "errors.Is(v.Err, context.Canceled)", test("./redlock", "TestAFullQueueIsNoSickMaster")},
 
 	// Nodes that forget locks.
-	{"a node that may have forgotten votes", lua + "record.lua", "kind == 'told' and ago >= tonumber(length)", "ago >= 0", schedules(500)},
-	{"a master's silence ends when its clock is set", lua + "record.lua", "math.min(micros - start,", "math.max(micros - start,", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
-	{"a master whose clock is set back is silent for as long", lua + "record.lua", "if micros - start < -1000000 then", "if false then", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
+	{"a node that may have forgotten votes", lua + "quarantine.lua", "kind == 'told' and age >= tonumber(length)", "age >= 0", schedules(500)},
+	{"a master's silence ends when its clock is set", lua + "quarantine.lua", "math.min(micros - start,", "math.max(micros - start,", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
+	{"a master whose clock is set back is silent for as long", lua + "quarantine.lua", "if micros - start < -MAX_SKEW_MICROS then", "if false then", test("./redlock", "TestTheSilenceOfAMasterLastsAsLongWhateverItsClockDoes")},
 
-	{"an extension does not tell for how long a master must remember", lua + "mutex/extend.lua", "  note(", "  local _ = (",
+	{"an extension does not tell for how long a master must remember", lua + "mutex/extend.lua", "  extendHorizon(", "  local _ = (",
 		test("./redlock", "TestQuarantine_CoversExtension")},
 	{"a master that forgot locks asks one master too few", quarantine, "witnesses >= min", "witnesses+1 >= min",
 		test("./redlock", "TestAMasterThatForgotAsksAsManyAsItNeeds")},
@@ -86,18 +86,18 @@ var mutants = []mutant{
 
 	{"a client begins a silence again while another one ends it", "internal/quorum/guard.go", "Again: pause == span", "Again: true", test("./redlock", "TestClientsWhoseClocksAreFarApartDeployTogether")},
 	{"a client waits until its clock has caught up", "internal/quorum/guard.go", "Again: pause == span", "Again: false", test("./redlock", "TestAClientWhoseClockIsBehindEndsTheSilenceToo")},
-	{"a flush counts as a restart", lua + "record.lua", "changes == '0' and", "changes and", test("./redlock", "TestAMasterThatForgotAsksAsManyAsItNeeds")},
+	{"a flush counts as a restart", lua + "quarantine.lua", "changes == '0' and", "changes and", test("./redlock", "TestAMasterThatForgotAsksAsManyAsItNeeds")},
 	{"a master votes before its clock is set", quarantine, "m.Behind <= span", "true", test("./redlock", "TestAMasterWhoseClockIsBehindDoesNotVoteUntilItIsSet")},
-	{"the silence after an old restart begins only now", lua + "record.lua", "math.max(0, uptime - 1) * 1000000", "0", test("./redlock", "TestAMasterThatRestartedLongAgoVotesAtOnce")},
+	{"the silence after an old restart begins only now", lua + "quarantine.lua", "math.max(0, uptime - 1) * 1000000", "0", test("./redlock", "TestAMasterThatRestartedLongAgoVotesAtOnce")},
 
 	// Quarantine.
-	{"quarantine: a client's clock shortens it", lua + "node/check.lua", "micros - ago * 1000", "start",
+	{"quarantine: a client's clock shortens it", lua + "node/check.lua", "micros - age * 1000", "start",
 		schedules(1000)},
-	{"quarantine: a client's clock prolongs it", lua + "record.lua", "  redis.call('DEL', keys.asked)\n", "",
+	{"quarantine: a client's clock prolongs it", lua + "quarantine.lua", "  redis.call('DEL', guard.detectedAt)\n", "",
 		test("./redlock", "TestQuarantine_NotProlongedByClientClock")},
-	{"quarantine: a clock that was set back prolongs it", lua + "node/check.lua", "math.min(ends - now, longest + 1000)", "ends - now",
+	{"quarantine: a clock that was set back prolongs it", lua + "node/check.lua", "math.min(ends - now, longest + HORIZON_SLACK)", "ends - now",
 		test("./redlock", "TestQuarantine_RollingRestartIsNoOutage")},
-	{"quarantine: masters with data count as new", lua + "record.lua", "used and 'old' or ", "",
+	{"quarantine: masters with data count as new", lua + "quarantine.lua", "used and 'old' or ", "",
 		schedules(1000)},
 	{"quarantine: too few witnesses while a master is added", quarantine, "min(Size(n), n-1)", "n-Size(n)+1",
 		schedules(1000)},
@@ -109,7 +109,7 @@ var mutants = []mutant{
 		test("./redlock", "TestQuarantine_CoversLargerMaxTTL")},
 	{"quarantine: only an acquire resolves it", "internal/node/guard.go", "\t\tg.OnUnresolved()\n", "",
 		test("./redlock", "TestQuarantine_ResolvedWithoutAcquire")},
-	{"quarantine: a full master refuses connections", lua + "node/check.lua", "prune(KEYS[4], now)", "",
+	{"quarantine: a full master refuses connections", lua + "node/check.lua", "removeExpired(index, now)", "",
 		test("./redlock", "TestQuarantine_FullMasterAcceptsConnections")},
 	{"quarantine: Health misses an unresolved one", "redlock/probe.go", "Silent = time.Second", "Silent = 0",
 		test("./redlock", "TestQuarantine_HealthReportsUnresolved")},
@@ -117,7 +117,7 @@ var mutants = []mutant{
 		schedules(100)},
 	{"quarantine: slow rounds always count", "internal/quorum/overlap.go", "return Most(twice)", "return true",
 		test("./redlock", "TestSlowRound_LostGrantDoesNotCount")},
-	{"quarantine: a script uses an undeclared key", lua + "mutex/grant.lua", "asked = KEYS[3]", "asked = KEYS[3] .. '2'",
+	{"quarantine: a script uses an undeclared key", lua + "mutex/grant.lua", "detectedAt = KEYS[3]", "detectedAt = KEYS[3] .. '2'",
 		schedules(100)},
 
 	// Long locks.
@@ -127,13 +127,13 @@ var mutants = []mutant{
 	{"long lock: one failing source stops the copy", "internal/quorum/copy.go", "witnesses < Size(len(states))", "witnesses >= 0", test("./redlock", "TestLongLock_FailingSourceIsSkipped")},
 	{"long lock: a repair counts as a second grant", "internal/quorum/overlap.go", "o.granted[i] == setter", "o.granted[i] != nil", test("./redlock", "TestSlowRound_RepairIsNoSecondGrant")},
 	{"quarantine: a reloaded permit confirms", "internal/quorum/overlap.go", "c.primitive != node.Semaphore", "c != nil", test("./redlock", "TestSlowRound_ReloadedPermitDoesNotConfirm")},
-	{"quarantine: a reloaded hold gets a token", lua + "single/raise.lua", "if KEYS[9] and", "if false and", test("./redlock", "TestQuarantine_RefusesRaiseOfSharedToken")},
+	{"quarantine: a reloaded hold gets a token", lua + "shared/raise.lua", "if guarded and", "if false and", test("./redlock", "TestQuarantine_RefusesRaiseOfSharedToken")},
 	{"quarantine: a slow acquire keeps its first token", "internal/quorum/overlap.go", "c.raiseToken(ctx, c.token+1, nil, start)", "res", test("./redlock", "TestSlowRound_TokenExceedsThatOfOvertakingRival")},
 	{"long lock: it is not copied", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed < 0",
 		schedules(500)},
 	{"long lock: it is not copied in the fallback", "internal/quorum/copy.go", "m.Indexed > 0", "m.Indexed > 0 && !e.guard.IsLong(states[dst].Ago)",
 		schedules(1000)},
-	{"long lock: copies are not passed on", lua + "long/index.lua", "  retain(index, entry('copy', key, hold), now, ttl)\n", "",
+	{"long lock: copies are not passed on", lua + "long/index.lua", "  retain(index, indexEntry('copy', key, hold), now, ttl)\n", "",
 		test("./redlock", "TestLongLock_SurvivesRollingRestarts")},
 	{"long lock: only one page is copied", "internal/quorum/copy.go", "page.Next == 0", "page.Next >= 0",
 		test("./redlock", "TestLongLock_OneClientCopiesAllPages")},
@@ -155,17 +155,17 @@ var mutants = []mutant{
 		test("./redlock", "TestLongLock_DowngradeAdmitsReaders")},
 	{"long lock: a forced release leaves its copies", "redlock/status.go", "!t.client.slotted", "t.client.config.guard.IsOn()",
 		test("./redlock", "TestLongLock_ForceReleaseRemovesCopies")},
-	{"long lock: a copy does not occupy its slot", lua + "single/semaphore.lua", "if vacant(copy.mode) then", "if false then",
+	{"long lock: a copy does not occupy its slot", lua + "shared/semaphore.lua", "if isVacant(copy.mode) then", "if false then",
 		test("./redlock", "TestLongLock_PermitBarsOnlyItsSlot")},
 
 	// Permits.
-	{"a late acquire moves a permit that was extended", lua + "single/semaphore.lua", "redis.call('SET', KEYS[1], 'held', 'PX', ttl)", "", test("./redlock", "TestAnExtendedPermitIsNotMovedByALateAcquire")},
+	{"a late acquire moves a permit that was extended", lua + "shared/semaphore.lua", "redis.call('SET', tombstone, 'held', 'PX', ttl)", "", test("./redlock", "TestAnExtendedPermitIsNotMovedByALateAcquire")},
 
 	// Readers and writers.
-	{"readers live as long as the last of them", lua + "single/rw.lua", "string.format('(%.0f', now)", "'(0'", schedulesOf("rw", 1000)},
-	{"a reader enters beside a writer", lua + "single/reader.lua", "return writing() or copied(", "return copied(", schedules(100)},
-	{"a downgrade lets others write", lua + "single/reader.lua", "  lengthen(redis.call('PTTL', writer))\n", "", schedules(500)},
-	{"readers pass a writer that waits", lua + "single/reader.lua", "mode == 'W' and other", "false and other", schedulesOf("rw", 500)},
+	{"readers live as long as the last of them", lua + "shared/rw.lua", "string.format('(%.0f', now)", "'(0'", schedulesOf("rw", 1000)},
+	{"a reader enters beside a writer", lua + "shared/reader.lua", "return checkWriter() or checkCopies(", "return checkCopies(", schedules(100)},
+	{"a downgrade lets others write", lua + "shared/reader.lua", "  extendHold(redis.call('PTTL', writer))\n", "", schedules(500)},
+	{"readers pass a writer that waits", lua + "shared/reader.lua", "mode == 'W' and other", "false and other", schedulesOf("rw", 500)},
 
 	// The life of leases and clients.
 	{"a lost lease forgets its minimum hold", "redlock/over.go", "l.claim.Withdraw(l.restOfMinimum())", "l.claim.Withdraw(0)", test("./redlock", "TestTheMinimumHoldsHoweverTheLeaseEnds")},
@@ -181,8 +181,8 @@ var mutants = []mutant{
 
 	// Waiting.
 	{"a waiter is not woken", waitq + "notifier.go", "w.onMessage(master)", "_ = w", schedules(100)},
-	{"a writer that gives up does not wake the readers behind it", lua + "single/leave.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
-	{"a line forgets its last number with the ticket", lua + "room.lua", "math.max(last + 1, micros)", "micros", test("./internal/node/memnode", "TestQueue_NumbersExceedRemovedTickets")},
+	{"a writer that gives up does not wake the readers behind it", lua + "shared/dequeue.lua", "  wakeNext()\n", "", schedulesOf("rw", 1000)},
+	{"a line forgets its last number with the ticket", lua + "queue.lua", "math.max(last + 1, micros)", "micros", test("./internal/node/memnode", "TestQueue_NumbersExceedRemovedTickets")},
 	{"a refused group notes its rival under all names", lua + "mutex/acquire.lua", "i - 1 == refused and blocker or nil", "blocker", test("./redlock", "TestAGroupThatWaitsHidesNobodyFromOtherWaiters")},
 	{"new callers overtake waiters of a fair lock", lua + "mutex/acquire.lua", "if left then", "if left and waiter ~= '' then", schedules(500)},
 
@@ -199,11 +199,11 @@ var mutants = []mutant{
 	{"a slow login always times out", "internal/node/redisnode/login.go", "2*time.Duration(n.lastLogin.Load())", "0", test("./internal/node/redisnode", "TestLogin_SlowProviderGetsThrough")},
 
 	// Load.
-	{"load: a semaphore walks its whole queue", lua + "single/semaphore.lua", "place == maxVisits", "false", growth},
-	{"load: every reader searches the whole queue", lua + "single/reader.lua", "last and overdue == 0", "false", growth},
+	{"load: a semaphore walks its whole queue", lua + "shared/semaphore.lua", "position == MAX_VISITS", "false", growth},
+	{"load: every reader searches the whole queue", lua + "shared/reader.lua", "last and minHeartbeat == 0", "false", growth},
 	{"queue: tickets expire at the in-flight limit", waitq + "waiter.go", "req.OnAdmit = func() { backlogs.unpark(e) }", "backlogs.unpark(e)", test("./redlock", "TestWaiters_KeepTicketAtInFlightLimit")},
 	{"queue: a full master drops tickets", lua + "renew.lua", "redis.call('ZREM', KEYS[1], '')", "", test("./internal/node/redisnode", "TestQueue_RenewsTicketsWhenOutOfMemory")},
-	{"queue: readers pass an old writer", lua + "single/reader.lua", "mode == 'W' and 0 or ", "", test("./internal/node/redisnode", "TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease")},
+	{"queue: readers pass an old writer", lua + "shared/reader.lua", "mode == 'W' and 0 or ", "", test("./internal/node/redisnode", "TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease")},
 	{"load: every waiter polls", waitq + "backlog.go", "maxPolling = 8", "maxPolling = 800", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
 	{"load: parked tickets expire", waitq + "backlog.go", "b.timer.Reset(heartbeatInterval)", "", test("./redlock", "TestWaiters_ShareHeartbeatsAndKeepOrder")},
 	{"load: parked waiters never move up", waitq + "backlog.go", "b.entries[maxPolling-1].promote(pollDelay)", "", test("./redlock", "TestWaiters_ParkedOnesNoticeExpiry")},
@@ -214,18 +214,18 @@ var mutants = []mutant{
 	{"batch: it ignores tombstones", batchLua, "tombstones + 1, copies + n", "reservations + 1, copies + n", batches},
 	{"batch: it ignores reservations", batchLua, "KEYS[reservations + i], KEYS[copies + i]) == 0", "KEYS[copies + i]) == 0", batches},
 	{"batch: it ignores copies", batchLua, "tombstones + 1, copies + n", "tombstones + 1, reservations + n", wireBatches},
-	{"batch: it ignores a quarantine", batchLua, " and #values[1] <= 40", "", batches},
+	{"batch: it ignores a quarantine", batchLua, " and #values[1] <= RUN_ID_LENGTH", "", batches},
 	{"batch: it notes only its first TTL", batchLua, "tonumber(ttl) > tonumber(longest)", "false", batches},
 	{"batch: all acquires get the first one's options", batchLua, "ARGV[options + i] ~= parsed", "not parsed", batches},
 	{"batch: all acquires use the first counter", batchLua, "values[counters + i]", "values[counters + 1]", batches},
 	{"batch: it shortens the life of a counter", batchLua, "not counter)", "true)", batches},
 	{"batch: a refused acquire leaves no ticket", batchLua, "waits == 'W'", "false", batches},
 	{"batch: a release does not compare the holder", batchLua, "values[i] == ARGV[holders + i]", "values[i]", batches},
-	{"batch: only its first release wakes waiters", batchLua, "lines + 1, lines + n", "lines + 1, lines + 1", batches},
+	{"batch: only its first release wakes waiters", batchLua, "queues + 1, queues + n", "queues + 1, queues + 1", batches},
 	{"batch: it reorders operations on one name", batchGo, "op.Keys[0].Lock == other.Keys[0].Lock || ", "", batches},
 	{"batch: an error aborts the script", batchLua, "if alone then", "if true then", wireBatches},
 	{"batch: a forbidden key fails the others", wire, "noScript || len(calls) > 1", "noScript", wireBatches},
-	{"batch: a cluster gets batches", batchGo, "!op.Guard.IsOn() || !isBatchable", "!isBatchable", wireBatches},
+	{"batch: a cluster gets batches", batchGo, "!op.Guard.Enabled() || !isBatchable", "!isBatchable", wireBatches},
 
 	// Handover.
 	{"resume: it takes any lock", lua + "mutex/resume.lua", "other ~= detached and other ~= holder", "false", schedules(500)},

@@ -15,4 +15,3 @@ local function copiesIn(key, now, except)
   end
   return found
 end
-

@@ -1,40 +1,41 @@
--- For all scripts that use a waiting room; script.go puts this file in front of them. A room has two keys:
+-- A wait queue has two keys:
 --
--- line   ZSET  waiter -> number: the tickets. The lowest number comes first, and of equal ones the lowest waiter
--- seats  HASH  waiter -> 'BEAT MODE CHANNEL': the ticket lives until BEAT, by this node's clock in ms; MODE is U (mutex),
---              F (fair mutex), R (reader), W (writer), or a semaphore's number of permits; its client listens on CHANNEL
---              'last'    -> the highest number of any ticket. It stays when the ticket goes, as the waiter may come back
---              '*'       -> of a mutex: the holder because of which somebody was last refused
---              'permits' -> of a semaphore: the highest number of permits that any waiter has named
---              'readers' -> of a read-write lock: all tickets with a lower number belong to readers
+-- queue    ZSET  waiter -> number: the tickets, ordered by number, then by waiter
+-- waiters  HASH  waiter -> 'EXPIRY MODE CHANNEL': the ticket lives until EXPIRY, by this master's clock in ms. MODE is
+--                             U (mutex), F (fair mutex), R (reader), W (writer), or a semaphore's number of permits.
+--                             The waiter's client subscribes to CHANNEL
+--                'last'    -> the highest ticket number. It outlives the ticket, as the waiter may return
+--                '*'       -> mutex: the holder that caused the latest refusal
+--                'permits' -> semaphore: the highest number of permits of any waiter
+--                'readers' -> read-write lock: all tickets with a lower number belong to readers
 --
--- After an eviction or a restart, half of a room may be missing, or all of it. A ticket without a seat is dead.
+-- After an eviction or a restart, either key may be missing. A ticket without metadata in waiters counts as expired.
 
--- leave removes a ticket.
-local function leave(line, seats, waiter)
-  redis.call('ZREM', line, waiter)
-  redis.call('HDEL', seats, waiter)
+-- dequeue removes a ticket.
+local function dequeue(queue, waiters, waiter)
+  redis.call('ZREM', queue, waiter)
+  redis.call('HDEL', waiters, waiter)
 end
 
--- overdue is how many ms of its heartbeat a ticket must have left to count. If it has less, it has missed one, and its
--- waiter may be dead. All steps pass over such tickets, except acquire: there, nobody may overtake a ticket that lives.
-local overdue = 0
+-- minHeartbeat is how many ms a ticket must have left to count. Steps set it to MIN_HEARTBEAT to skip waiters that have
+-- missed a heartbeat and may have crashed. An acquire does not, as it must never overtake a live ticket.
+local minHeartbeat = 0
 
--- eachTicket calls visit for each live ticket, in order, until visit returns true. It removes dead tickets on the way.
--- It starts at rank from, or at 0.
-local function eachTicket(line, seats, now, visit, from)
+-- eachTicket calls visit(waiter, mode, channel, ms left, rank) for each live ticket in order, starting at rank from
+-- (default 0), until visit returns true. It removes the expired tickets that it encounters.
+local function eachTicket(queue, waiters, now, visit, from)
   from = from or 0
   local last = from -- first one, then eight at a time
   while true do
-    local waiters = redis.call('ZRANGE', line, from, last)
-    if #waiters == 0 then
+    local page = redis.call('ZRANGE', queue, from, last)
+    if #page == 0 then
       return
     end
-    for i, seat in ipairs(redis.call('HMGET', seats, unpack(waiters))) do
-      local beat, mode, channel = string.match(seat or '', '^(%d+) (%S+) (.*)$')
-      if not beat or tonumber(beat) < now then
-        leave(line, seats, waiters[i])
-      elseif beat - now >= overdue and visit(waiters[i], mode, channel, beat - now, from) then
+    for i, metadata in ipairs(redis.call('HMGET', waiters, unpack(page))) do
+      local expiry, mode, channel = string.match(metadata or '', '^(%d+) (%S+) (.*)$')
+      if not expiry or tonumber(expiry) < now then
+        dequeue(queue, waiters, page[i])
+      elseif expiry - now >= minHeartbeat and visit(page[i], mode, channel, expiry - now, from) then
         return
       else
         from = from + 1
@@ -44,39 +45,39 @@ local function eachTicket(line, seats, now, visit, from)
   end
 end
 
-local function newSeat(now, mode, channel) return string.format('%.0f %s %s', now + 3000, mode, channel) end
+local function newMetadata(now, mode, channel) return string.format('%.0f %s %s', now + TICKET_TTL, mode, channel) end
 
--- join stores a ticket and its heartbeat. It returns the ticket's number, and its place from 1. blocker is the holder
--- that refused it, or nil.
-local function join(line, seats, now, micros, waiter, number, mode, channel, blocker)
-  local last = redis.call('HGET', seats, 'last') or '0'
+-- enqueue stores or renews a ticket, and returns its number and its position, from 1. Number '0' keeps the existing
+-- number or draws one. blocker is the holder that caused the refusal, or nil.
+local function enqueue(queue, waiters, now, micros, waiter, number, mode, channel, blocker)
+  local last = redis.call('HGET', waiters, 'last') or '0'
   if number == '0' then
-    number = redis.call('ZSCORE', line, waiter) or string.format('%.0f', math.max(last + 1, micros))
+    number = redis.call('ZSCORE', queue, waiter) or string.format('%.0f', math.max(last + 1, micros))
   end
-  redis.call('ZADD', line, number, waiter)
+  redis.call('ZADD', queue, number, waiter)
   if tonumber(number) > tonumber(last) then
     last = number
   end
-  local seat = newSeat(now, mode, channel)
+  local metadata = newMetadata(now, mode, channel)
   if blocker then
-    redis.call('HSET', seats, 'last', last, waiter, seat, '*', blocker)
-  elseif tonumber(mode) and tonumber(mode) > tonumber(redis.call('HGET', seats, 'permits') or 0) then
-    redis.call('HSET', seats, 'last', last, waiter, seat, 'permits', mode)
-  elseif mode == 'W' and tonumber(number) < tonumber(redis.call('HGET', seats, 'readers') or 0) then
-    redis.call('HSET', seats, 'last', last, waiter, seat, 'readers', number)
+    redis.call('HSET', waiters, 'last', last, waiter, metadata, '*', blocker)
+  elseif tonumber(mode) and tonumber(mode) > tonumber(redis.call('HGET', waiters, 'permits') or 0) then
+    redis.call('HSET', waiters, 'last', last, waiter, metadata, 'permits', mode)
+  elseif mode == 'W' and tonumber(number) < tonumber(redis.call('HGET', waiters, 'readers') or 0) then
+    redis.call('HSET', waiters, 'last', last, waiter, metadata, 'readers', number)
   else
-    redis.call('HSET', seats, 'last', last, waiter, seat)
+    redis.call('HSET', waiters, 'last', last, waiter, metadata)
   end
-  redis.call('PEXPIRE', line, '3000')
-  redis.call('PEXPIRE', seats, '3000')
-  return tonumber(number), redis.call('ZRANK', line, waiter) + 1
+  redis.call('PEXPIRE', queue, tostring(TICKET_TTL))
+  redis.call('PEXPIRE', waiters, tostring(TICKET_TTL))
+  return tonumber(number), redis.call('ZRANK', queue, waiter) + 1
 end
 
--- wake tells a waiter to try, and reports whether anybody has heard this. It also returns true if it cannot know: if
--- this client has no right to publish, or if the waiter may listen at another master of a cluster.
+-- wake notifies a waiter, and reports whether the message may have been received. That includes the cases in which the
+-- client lacks permission to publish, or the subscription may be on another master of a cluster.
 local function wake(channel, waiter)
-  local heard = redis.pcall('PUBLISH', channel, waiter)
-  if heard ~= 0 then
+  local receivers = redis.pcall('PUBLISH', channel, waiter)
+  if receivers ~= 0 then
     return true
   end
   local info = redis.pcall('INFO', 'cluster')

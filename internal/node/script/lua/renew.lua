@@ -1,24 +1,22 @@
 -- Stores or renews many settled tickets of one client, in the wait queue of every name.
 --
--- KEYS all lines, all seats   ARGV[1] mode of the tickets: see room.lua
---                             ARGV[2] channel of the client
---                             then the number and the waiter of every ticket, by rising number
---
--- Replies  1
+-- Replies  CODE_GRANTED
 
-local names, mode, channel = #KEYS / 2, ARGV[1], ARGV[2]
+local names, mode, channel = tonumber(ARGV[1]), ARGV[2], ARGV[3]
+local first, last = 4, #ARGV - 1 -- the other arguments are pairs of number and waiter, in ascending order
+
 local now, micros = clock()
-local seat, fields = newSeat(now, mode, channel), {}
-for i = 4, #ARGV, 2 do
-  fields[i - 3], fields[i - 2] = ARGV[i], seat
+local metadata, fields = newMetadata(now, mode, channel), {}
+for i = first, last, 2 do
+  fields[i - first + 1], fields[i - first + 2] = ARGV[i + 1], metadata
 end
 redis.call('ZREM', KEYS[1], '') -- a server that is out of memory lets a script continue after its first write
 for i = 1, names do
-  local line, seats = KEYS[i], KEYS[names + i]
-  redis.call('ZADD', line, unpack(ARGV, 3))
-  redis.call('HSET', seats, unpack(fields))
+  local queue, waiters = KEYS[i], KEYS[names + i]
+  redis.call('ZADD', queue, unpack(ARGV, first))
+  redis.call('HSET', waiters, unpack(fields))
   -- The queue's own fields depend only on the lowest and the highest number.
-  join(line, seats, now, micros, ARGV[4], ARGV[3], mode, channel)
-  join(line, seats, now, micros, ARGV[#ARGV], ARGV[#ARGV - 1], mode, channel)
+  enqueue(queue, waiters, now, micros, ARGV[first + 1], ARGV[first], mode, channel)
+  enqueue(queue, waiters, now, micros, ARGV[last + 1], ARGV[last], mode, channel)
 end
-return 1
+return CODE_GRANTED

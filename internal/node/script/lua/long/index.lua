@@ -5,15 +5,15 @@
 --                        the key of the name's copies, and has LENGTH bytes
 -- RECORD:released  HASH  'HOLDER KEY' -> '': tombstones for copies that may still be in flight
 
-local function entry(origin, key, hold) return origin .. ' ' .. #key .. ' ' .. key .. hold end
+local function indexEntry(origin, key, hold) return origin .. ' ' .. #key .. ' ' .. key .. hold end
 
--- prune removes the expired members of a sorted set. It counts as a write even if there are none, and a server that is
+-- removeExpired removes the expired members of a sorted set. It counts as a write even if there are none, and a server that is
 -- out of memory lets a script continue after its first write.
-local function prune(set, now) redis.call('ZREMRANGEBYSCORE', set, '-inf', string.format('(%.0f', now)) end
+local function removeExpired(set, now) redis.call('ZREMRANGEBYSCORE', set, '-inf', string.format('(%.0f', now)) end
 
 -- retain keeps a member in a sorted set for at least ttl ms.
 local function retain(set, member, now, ttl)
-  prune(set, now)
+  removeExpired(set, now)
   redis.call('ZADD', set, string.format('%.0f', math.max(now + ttl, redis.call('ZSCORE', set, member) or 0)), member)
   if redis.call('PTTL', set) <= ttl then
     redis.call('PEXPIRE', set, string.format('%.0f', ttl + 1))
@@ -23,6 +23,5 @@ end
 -- addCopy also indexes the copy, so that it is passed on at the next restart.
 local function addCopy(index, key, hold, now, ttl)
   retain(key, hold, now, ttl)
-  retain(index, entry('copy', key, hold), now, ttl)
+  retain(index, indexEntry('copy', key, hold), now, ttl)
 end
-

@@ -1,20 +1,20 @@
 -- Returns a page of the index, ordered by end. An extension can only move an entry to a later page, so none is missed.
 --
--- KEYS[1] record        ARGV[1] cursor: list entries that end after this time; 0: from the start
--- KEYS[2] RECORD:long
---
 -- Replies  {record, cursor, ...}  the cursor of the next page, or 0; then for each entry its key, hold, and ms left
 
-local size = 250
-local index, now = KEYS[2], clock()
+local record, index = KEYS[1], KEYS[2]
+local after = ARGV[1] -- the cursor: list entries that end after this time; 0: from the start
+
+local pageSize = 250
+local now = clock()
 local function rankAfter(time) return redis.call('ZCOUNT', index, '-inf', string.format('%.0f', time)) end
 
-local from = rankAfter(math.max(now, ARGV[1]))
-local last = redis.call('ZRANGE', index, from + size - 1, from + size - 1, 'WITHSCORES')[2]
+local from = rankAfter(math.max(now, after))
+local last = redis.call('ZRANGE', index, from + pageSize - 1, from + pageSize - 1, 'WITHSCORES')[2]
 local cursor = last and tonumber(last)
 local page = redis.call('ZRANGE', index, from, cursor and rankAfter(cursor) - 1 or -1, 'WITHSCORES') -- with all ties
 
-local reply = {redis.call('GET', KEYS[1]) or '', cursor or 0}
+local reply = {redis.call('GET', record) or '', cursor or 0}
 for i = 1, #page, 2 do
   local length, rest = string.match(page[i], '^%a+ (%d+) (.*)$')
   reply[#reply + 1] = string.sub(rest, 1, tonumber(length))

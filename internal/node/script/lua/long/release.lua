@@ -1,22 +1,25 @@
 -- Runs a release, and removes the holder's index entries and copies. ttl is the rest of a minimum hold, which takes
 -- their place. See step.lua.
 
-local reply = step()
+local locks = 0 -- offset in KEYS, as in mutex/release.lua: only a mutex has a minimum hold
+
+local reply = step(KEYS, stepArgs)
 local now = clock()
 local quarantine = string.match(redis.call('GET', record) or '', ' (%a+) ')
-local released = 'released:' .. holder
+local released = RELEASED_PREFIX .. holder
 
-for i, key in ipairs(names) do
-  redis.call('ZREM', index, grant(key, former), grant(key, mode))
+for i = 1, names do
+  local key = KEYS[copies + i]
+  redis.call('ZREM', index, grantEntry(key, former), grantEntry(key, mode))
   local copied = dropCopies(key, now)
-  if ttl > 0 and redis.pcall('GET', KEYS[i]) == released then
-    retain(index, entry('grant', key, 'W ' .. released), now, ttl)
+  if ttl > 0 and redis.pcall('GET', KEYS[locks + i]) == released then
+    retain(index, indexEntry('grant', key, 'W ' .. released), now, ttl)
   elseif ttl > 0 and (copied or quarantine) then -- this master may have lost the lock that would have stayed
     addCopy(index, key, 'W ' .. released, now, ttl)
   end
   if quarantine and quarantine ~= 'told' then
     redis.call('HSET', tombstones, holder .. ' ' .. key, '')
-    redis.call('PEXPIRE', tombstones, '60000')
+    redis.call('PEXPIRE', tombstones, tostring(COPY_TOMBSTONE_TTL))
   end
 end
 return reply

@@ -1,27 +1,21 @@
--- The script for a step of a long lock is this file, the ordinary script as the function step, and then update.lua or
--- release.lua. This file removes the keys and arguments that follow the ordinary ones:
+-- The script for a step of a long lock is the ordinary script as the function step, this file, and then update.lua or
+-- release.lua. The keys of the index follow those of the step, and its arguments precede those of the step.
 --
--- KEYS the copies of every name,   ARGV the number of names
--- the record, RECORD:long,              the MODE of the hold: see copies.lua; -1: a slot that is not final
--- RECORD:released                       how long the step makes the lock last, ms; 0: it does not
+-- stepKeys  the number of the step's keys
+-- mode      the MODE of the hold: see copies.lua; -1: a slot that is not final
+-- ttl       how long the step makes the lock last; 0: it does not
 
-local function pop(list)
-  local last = list[#list]
-  list[#list] = nil
-  return last
-end
-
-local tombstones, index, record = pop(KEYS), pop(KEYS), pop(KEYS)
-local ttl, mode, names = tonumber(pop(ARGV)), pop(ARGV), {}
-for i = tonumber(pop(ARGV)), 1, -1 do
-  names[i] = pop(KEYS)
-end
-local holder = ARGV[1]
+local stepKeys, names, mode, ttl = tonumber(ARGV[1]), tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
+local stepArgs = {unpack(ARGV, 5)}
+local holder = stepArgs[1]
+local record, index, tombstones = unpack(KEYS, stepKeys + 1, stepKeys + 3)
+local copies = stepKeys + 3 -- offset in KEYS
+local slots = KEYS[5] -- only for a semaphore: see shared/layout.lua
 
 -- The hold may be indexed under another mode: a permit can change its slot, and a reader may have been the writer.
-local former = tonumber(mode) and redis.call('ZSCORE', KEYS[5], holder) or 'W'
+local former = tonumber(mode) and redis.call('ZSCORE', slots, holder) or 'W'
 
-local function grant(key, as) return entry('grant', key, as .. ' ' .. holder) end
+local function grantEntry(key, as) return indexEntry('grant', key, as .. ' ' .. holder) end
 
 -- dropCopies removes the holder's copies, and returns how many ms the longest had left, or nil if there was none.
 local function dropCopies(key, now)
@@ -30,10 +24,9 @@ local function dropCopies(key, now)
     if copy.holder == holder then
       local hold = copy.mode .. ' ' .. holder
       redis.call('ZREM', key, hold)
-      redis.call('ZREM', index, entry('copy', key, hold))
+      redis.call('ZREM', index, indexEntry('copy', key, hold))
       left = copy.left
     end
   end
   return left
 end
-

@@ -1,8 +1,8 @@
 -- Runs a step other than release, and updates the index. See step.lua.
 
-local reply = step()
+local reply = step(KEYS, stepArgs)
 local now = clock()
-local granted = type(reply) == 'number' or reply[1] == 1
+local granted = type(reply) == 'number' or reply[1] == CODE_GRANTED
 local final = mode ~= 'W' and mode ~= '-1' -- a reader stays a reader, and a final slot does not change
 if mode == '-1' then
   if not granted then
@@ -11,14 +11,15 @@ if mode == '-1' then
   mode = reply[3]
 end
 
-for _, key in ipairs(names) do
-  local ends = former ~= mode and redis.call('ZSCORE', index, grant(key, former))
+for i = 1, names do
+  local key = KEYS[copies + i]
+  local ends = former ~= mode and redis.call('ZSCORE', index, grantEntry(key, former))
   if ends then
-    redis.call('ZREM', index, grant(key, former))
-    retain(index, grant(key, mode), now, math.max(0, ends - now))
+    redis.call('ZREM', index, grantEntry(key, former))
+    retain(index, grantEntry(key, mode), now, math.max(0, ends - now))
   end
   if granted and ttl > 0 then
-    retain(index, grant(key, mode), now, ttl)
+    retain(index, grantEntry(key, mode), now, ttl)
   end
   local left = final and dropCopies(key, now)
   if left then

@@ -1,59 +1,54 @@
 -- Takes the locks of all names if all are free, and draws a number from the fence counters in the same step. A holder
--- that has the locks already is granted them again, with a new number. A refusal stores the waiter's ticket for every
--- name, and a grant removes it. In addition to the arguments and replies of grant.lua:
+-- that already has the locks is granted them again, with a new number. A refusal stores the waiter's ticket for every
+-- name, and a grant removes it. It continues grant.lua.
 --
--- ARGV[8]  mode: U, or F if it is fair and granted in FIFO order only
--- ARGV[9]  waiter; '': no ticket
--- ARGV[10] state of its ticket: new if no master has seen it, drawn, or settled if the number counts
--- ARGV[11] number of its ticket; 0: draw one
--- ARGV[12] channel of its client
---
--- Replies  n                                        granted: the number drawn, above 0
---          {0, holder, pttl, which, number, place}  refused: who has a lock, for how many ms (-1: forever), and the
---                                                   index of its name; the ticket's number and place in line, or 0, 0
---          {3, left, which, number, place}          refused: another waiter comes first, for left ms at most
+-- Replies  the number drawn, which is positive
+--          CODE_REFUSED, CODE_AHEAD
 
 local mode, waiter, state, ticket, channel = unpack(ARGV, 8, 12)
 
--- joinAll stores the ticket in every wait queue. In that of the refused name, it also notes who refused it.
-local function joinAll(blocker, refused)
-  local number, place = 0, 0
+-- enqueueAll stores the ticket in every wait queue, and records the blocker in that of the refused name.
+local function enqueueAll(blocker, refused)
+  local number, position = 0, 0
   for i = 1, names do
-    local n, p = join(KEYS[lines + i], KEYS[seats + i], now, micros, waiter, ticket, mode, channel,
+    local n, p = enqueue(KEYS[queues + i], KEYS[waiters + i], now, micros, waiter, ticket, mode, channel,
       i - 1 == refused and blocker or nil)
-    number, place = math.max(number, n), math.max(place, p)
+    number, position = math.max(number, n), math.max(position, p)
   end
-  return number, place
+  return number, position
 end
 
--- first returns the refusal if another waiter comes first, otherwise nil.
-local function first()
+-- checkQueues returns the refusal if another waiter comes first, otherwise nil.
+local function checkQueues()
   for i = 1, names do
-    if bars(KEYS[lines + i], values[reservations + i], waiter) then
-      return {3, redis.call('PTTL', KEYS[reservations + i]), i - 1}
+    if reservationBlocks(KEYS[queues + i], values[reservations + i], waiter) then
+      return {CODE_AHEAD, redis.call('PTTL', KEYS[reservations + i]), i - 1}
     end
   end
   if mode == 'U' then
     return nil
   end
   if state == 'settled' then
-    joinAll()
+    enqueueAll()
   end
   for i = 1, names do
-    local left = ahead(KEYS[lines + i], KEYS[seats + i], now, waiter, state == 'settled')
+    local left = heartbeatAhead(KEYS[queues + i], KEYS[waiters + i], now, waiter, state == 'settled')
     if left then
       local other = redis.call('GET', KEYS[locks + i])
-      return other and other ~= holder and {0, other, redis.call('PTTL', KEYS[locks + i]), i - 1} or {3, left, i - 1}
+      if other and other ~= holder then
+        return {CODE_REFUSED, other, redis.call('PTTL', KEYS[locks + i]), i - 1}
+      end
+      return {CODE_AHEAD, left, i - 1}
     end
   end
 end
 
--- take takes the locks of all names, or takes none and returns the refusal.
-local function take()
+-- takeLocks takes the locks of all names, or takes none and returns the refusal.
+local function takeLocks()
   for i = 1, names do
     local copy = copiesIn(KEYS[copies + i], now, holder)[1]
     if copy then
-      return {0, copy.holder, copy.left, i - 1}
+      return {CODE_REFUSED, copy.holder, copy.left, i - 1}
     end
   end
   for i = 1, names do
@@ -64,41 +59,41 @@ local function take()
         if i > 1 then
           redis.call('DEL', unpack(KEYS, locks + 1, locks + i - 1))
         end
-        return type(other) == 'table' and other or {0, other, redis.call('PTTL', lock), i - 1}
+        return type(other) == 'table' and other or {CODE_REFUSED, other, redis.call('PTTL', lock), i - 1}
       end
     end
   end
 end
 
-local refusal = first() or take()
+local refusal = checkQueues() or takeLocks()
 if refusal and refusal.err then
   return refusal
 end
 
 if refusal then
-  local number, place = 0, 0
+  local number, position = 0, 0
   if waiter ~= '' then
-    number, place = joinAll(refusal[2], refusal[1] == 0 and refusal[4])
+    number, position = enqueueAll(refusal[2], refusal[1] == CODE_REFUSED and refusal[4])
     for i = 1, names do
       if values[reservations + i] == waiter then -- it was woken, but cannot get all locks, so those behind it may try
         redis.call('DEL', KEYS[reservations + i])
         if redis.call('EXISTS', KEYS[locks + i]) == 0 then
-          wakeNext(KEYS[lines + i], KEYS[seats + i], KEYS[reservations + i], now, nil, waiter)
+          wakeNext(KEYS[queues + i], KEYS[waiters + i], KEYS[reservations + i], now, nil, waiter)
         end
       end
     end
   end
   refusal[#refusal + 1] = number
-  refusal[#refusal + 1] = place
+  refusal[#refusal + 1] = position
   return refusal
 end
 
 if waiter ~= '' and state ~= 'new' then
   for i = 1, names do
-    leave(KEYS[lines + i], KEYS[seats + i], waiter)
+    dequeue(KEYS[queues + i], KEYS[waiters + i], waiter)
     if values[reservations + i] then
       redis.call('DEL', KEYS[reservations + i])
     end
   end
 end
-return draw()
+return drawNumber()

@@ -1,11 +1,8 @@
--- Acquires and releases mutexes of distinct names: see batch.go. It completes only the operations that nothing stands in
--- the way of. All others go to the functions acquire and release, which are acquire.lua and release.lua.
+-- Acquires and releases mutexes of distinct names: see batch.go. It completes uncontended operations itself, and passes
+-- the others to the functions acquire and release, which are acquire.lua and release.lua.
 --
--- KEYS with terms, the record,   ARGV[1] number of acquires
--- its :last and :asked           ARGV[2] number of releases
---                                If there are acquires:
---                                ARGV[3] terms of the restart guard, see record.lua; '': it is off
---                                ARGV[4] channel of the waiters' client
+-- KEYS  if there are acquires and the restart guard is on: record, horizon, detectedAt
+-- ARGV  the number of acquires and of releases; if there are acquires: policy, channel
 --
 -- The columns of the acquires follow, then those of the releases. A column has one element for each operation, and is
 -- named by its offset: the lock of operation i is KEYS[locks + i]. Every argument costs time, so the options of an
@@ -32,16 +29,17 @@ end
 
 -- Acquires come first, because a server that is out of memory would accept them after a DEL.
 if acquires > 0 then
-  local n, terms, channel = acquires, ARGV[3], ARGV[4]
-  local guarded = terms ~= ''
+  local n, policy, channel = acquires, ARGV[3], ARGV[4]
+  local guarded = policy ~= ''
+  local record, horizon, detectedAt = KEYS[1], KEYS[2], KEYS[3] -- if guarded
   local counters = guarded and 3 or 0
   local tombstones, reservations, copies = counters + n, counters + 2 * n, counters + 3 * n
-  local locks, lines, seats = counters + 4 * n, counters + 5 * n, counters + 6 * n
-  local holders, stamps, options = 4, 4 + n, 4 + 2 * n
-  keysRead, argsRead = seats + n, options + n
+  local locks, queues, waiters = counters + 4 * n, counters + 5 * n, counters + 6 * n
+  local holders, clocks, options = 4, 4 + n, 4 + 2 * n
+  keysRead, argsRead = waiters + n, options + n
 
   local values = call('MGET', unpack(KEYS, 1, counters + n))
-  if not guarded or values[1] and #values[1] <= 40 then -- a record that is only an id: no quarantine
+  if not guarded or values[1] and #values[1] <= RUN_ID_LENGTH then -- a record that is only an id: no quarantine
     local allClear = call('EXISTS', unpack(KEYS, tombstones + 1, copies + n)) == 0
     local now, micros = clock()
     local longest, parsed, ttl, counterTTL
@@ -54,8 +52,8 @@ if acquires > 0 then
       local set = clear and redis.pcall('SET', KEYS[locks + i], ARGV[holders + i], 'NX', 'PX', ttl)
       if set and not set.err then
         local counter = values[counters + i]
-        local number, value = nextNumber(tonumber(counter) or 0, ARGV[stamps + i], micros)
-        keep(KEYS[counters + i], value, counterTTL, not counter)
+        local number, value = nextNumber(tonumber(counter) or 0, ARGV[clocks + i], micros)
+        storeCounter(KEYS[counters + i], value, counterTTL, not counter)
         replies[i] = number
         if not longest or ttl ~= longest and tonumber(ttl) > tonumber(longest) then
           longest = ttl
@@ -63,35 +61,36 @@ if acquires > 0 then
       end
     end
     if guarded and longest then
-      note(KEYS[2], values[2], now, longest) -- before acquire, which may change that value
+      extendHorizon(horizon, values[2], now, longest) -- before acquire, which may change that value
     end
   end
 
   for i = 1, n do
     if not replies[i] then
       local holder, ttl, counterTTL, waits = ARGV[holders + i], string.match(ARGV[options + i], optionsPattern)
-      local keys = {KEYS[tombstones + i], KEYS[counters + i], KEYS[reservations + i], KEYS[locks + i], KEYS[lines + i],
-        KEYS[seats + i], KEYS[copies + i]}
-      replies[i] = delegate(acquire, guarded and {KEYS[1], KEYS[2], KEYS[3], unpack(keys)} or keys,
-        {holder, '1', ttl, ARGV[stamps + i], counterTTL, terms, ttl, 'U', waits == 'W' and holder or '', 'new', '0', channel})
+      local keys = {KEYS[tombstones + i], KEYS[counters + i], KEYS[reservations + i], KEYS[locks + i], KEYS[queues + i],
+        KEYS[waiters + i], KEYS[copies + i]}
+      replies[i] = delegate(acquire, guarded and {record, horizon, detectedAt, unpack(keys)} or keys,
+        {holder, '1', ttl, ARGV[clocks + i], counterTTL, policy, ttl, 'U',
+          waits == 'W' and holder or '', 'new', '0', channel})
     end
   end
 end
 
 if releases > 0 then
   local n = releases
-  local locks, reservations, lines, seats = keysRead, keysRead + n, keysRead + 2 * n, keysRead + 3 * n
+  local locks, reservations, queues, waiters = keysRead, keysRead + n, keysRead + 2 * n, keysRead + 3 * n
   local holders = argsRead
 
   local values = call('MGET', unpack(KEYS, locks + 1, locks + n))
-  local noWaiters = call('EXISTS', unpack(KEYS, lines + 1, lines + n)) == 0
+  local noWaiters = call('EXISTS', unpack(KEYS, queues + 1, queues + n)) == 0
   local freed = {}
   for i = 1, n do
-    if values[i] == ARGV[holders + i] and (noWaiters or n > 1 and call('EXISTS', KEYS[lines + i]) == 0) then
+    if values[i] == ARGV[holders + i] and (noWaiters or n > 1 and call('EXISTS', KEYS[queues + i]) == 0) then
       freed[#freed + 1] = KEYS[locks + i]
-      replies[acquires + i] = 1
+      replies[acquires + i] = CODE_GRANTED
     else
-      local keys = {KEYS[locks + i], KEYS[reservations + i], KEYS[lines + i], KEYS[seats + i]}
+      local keys = {KEYS[locks + i], KEYS[reservations + i], KEYS[queues + i], KEYS[waiters + i]}
       replies[acquires + i] = delegate(release, keys, {ARGV[holders + i], '1', '0', '0', '0', '0'})
     end
   end

@@ -1,25 +1,21 @@
--- Removes a waiter's ticket from the waiting room of every name. If a free lock was reserved for this waiter, or the
--- waiter was first in line for it, the next one gets it.
+-- Removes a ticket from the wait queue of every name. If a free lock was reserved for its waiter, or the waiter was
+-- first in the queue, it wakes the next one.
 --
--- KEYS all reservations,  ARGV[1] waiter
--- then all locks, all
--- lines, all seats
---
--- Replies  1  the ticket is gone
+-- Replies  CODE_GRANTED
 
-local names = #KEYS / 4
-local waiter = ARGV[1]
-overdue = 1500
+local names, waiter = tonumber(ARGV[1]), ARGV[2]
+
+minHeartbeat = MIN_HEARTBEAT
 for i = 1, names do
-  local next, lock, line, seats = KEYS[i], KEYS[names + i], KEYS[2 * names + i], KEYS[3 * names + i]
-  local kept = redis.call('GET', next)
-  local turn = kept == waiter or not kept and redis.call('ZRANK', line, waiter) == 0
-  leave(line, seats, waiter)
-  if kept == waiter then
-    redis.call('DEL', next)
+  local reservation, lock, queue, waiters = KEYS[i], KEYS[names + i], KEYS[2 * names + i], KEYS[3 * names + i]
+  local reservedFor = redis.call('GET', reservation)
+  local wasNext = reservedFor == waiter or not reservedFor and redis.call('ZRANK', queue, waiter) == 0
+  dequeue(queue, waiters, waiter)
+  if reservedFor == waiter then
+    redis.call('DEL', reservation)
   end
-  if turn and redis.call('EXISTS', lock) == 0 then
-    wakeNext(line, seats, next, (clock()))
+  if wasNext and redis.call('EXISTS', lock) == 0 then
+    wakeNext(queue, waiters, reservation, (clock()))
   end
 end
-return 1
+return CODE_GRANTED

@@ -1,28 +1,28 @@
--- Tells who has the locks. Changes nothing.
+-- Lists the holders of the locks, without changing them.
 --
--- KEYS the locks of all names, all fence counters, all lines, all seats, all copies
---
--- Replies  {counter, waiters, …}  the highest counter, the longest line, and four values for each lock or copy: the
---                                 holder, how many ms it has left (-1: for ever), the index of the name, 0
+-- Replies  {counter, waiters, ...}  the highest counter, the longest queue, and four values for each lock or copy: its
+--                                   holder, its ms left (-1: no expiry), the index of its name, 0
 
-local names = #KEYS / 5
+local names = tonumber(ARGV[1])
+local locks, counters, queues, copies = 0, names, 2 * names, 4 * names -- offsets in KEYS
+
 local view = {0, 0}
 
-local function add(holder, left, which)
-  for _, value in ipairs({holder, left, which, 0}) do
+local function addHold(holder, left, nameIndex)
+  for _, value in ipairs({holder, left, nameIndex, 0}) do
     view[#view + 1] = value
   end
 end
 
 for i = 1, names do
-  view[1] = math.max(view[1], tonumber(redis.call('GET', KEYS[names + i]) or 0))
-  view[2] = math.max(view[2], redis.call('ZCARD', KEYS[2 * names + i]))
-  local holder = redis.call('GET', KEYS[i])
+  view[1] = math.max(view[1], tonumber(redis.call('GET', KEYS[counters + i]) or 0))
+  view[2] = math.max(view[2], redis.call('ZCARD', KEYS[queues + i]))
+  local holder = redis.call('GET', KEYS[locks + i])
   if holder then
-    add(holder, redis.call('PTTL', KEYS[i]), i - 1)
+    addHold(holder, redis.call('PTTL', KEYS[locks + i]), i - 1)
   end
-  for _, copy in ipairs(copiesIn(KEYS[4 * names + i], clock(), holder)) do
-    add(copy.holder, copy.left, i - 1)
+  for _, copy in ipairs(copiesIn(KEYS[copies + i], clock(), holder)) do
+    addHold(copy.holder, copy.left, i - 1)
   end
 end
 return view

@@ -1,46 +1,44 @@
--- For all scripts of the mutex that use the waiting rooms of its names.
-
--- ahead returns how many ms of its heartbeat the first ticket before this waiter's has left, or nil if there is none. A
--- waiter whose number does not count yet is behind all others.
-local function ahead(line, seats, now, waiter, settled)
+-- heartbeatAhead returns the ms left of the first ticket ahead of this waiter's, or nil if there is none. A ticket that
+-- is not settled is behind all others.
+local function heartbeatAhead(queue, waiters, now, waiter, settled)
   local left
-  eachTicket(line, seats, now, function(other, mode, channel, beat)
+  eachTicket(queue, waiters, now, function(other, _, _, heartbeat)
     if other ~= waiter then
-      left = beat
+      left = heartbeat
     end
     return other ~= waiter or settled
   end)
   return left
 end
 
--- bars reports whether this waiter must not take a lock that is reserved for another one. It may if it comes first of
--- the two. So the first of all who want some of the same names cannot be kept out by those behind it.
-local function bars(line, kept, waiter)
-  if not kept or kept == waiter then
+-- reservationBlocks reports whether a reservation keeps this waiter from taking the lock. It does not if the waiter is
+-- ahead of its owner, so the first of several overlapping groups cannot be starved by those behind it.
+local function reservationBlocks(queue, reservedFor, waiter)
+  if not reservedFor or reservedFor == waiter then
     return false
   end
-  local mine, other = redis.call('ZRANK', line, waiter), redis.call('ZRANK', line, kept)
+  local mine, other = redis.call('ZRANK', queue, waiter), redis.call('ZRANK', queue, reservedFor)
   return not mine or other and other < mine
 end
 
--- wakeNext gives a free lock to the first ticket: it reserves the lock for 100 ms, and wakes the waiter. If nobody
--- hears this, it wakes the next one too, who can try after the 100 ms. It does not wake fair tickets behind another
--- one, as they cannot get the lock. It passes over skip, and over everybody up to behind if that is set. So a lock that
--- somebody cannot use only moves down the line, and this comes to an end.
-local function wakeNext(line, seats, next, now, skip, behind)
-  local told, passed, unwoken = 0, false, 0
-  eachTicket(line, seats, now, function(waiter, mode, channel)
+-- wakeNext wakes the first waiter and, given the key of the reservation, reserves the lock for it. If that waiter has
+-- no subscription, it also wakes the next, which can try when the reservation expires. It ignores fair tickets that are
+-- not first, as they cannot get the lock, as well as skip and, if behind is set, all waiters up to that one. A lock
+-- that a waiter cannot use therefore only moves down the queue, which guarantees termination.
+local function wakeNext(queue, waiters, reservation, now, skip, behind)
+  local woken, passed, skipped = 0, false, 0
+  eachTicket(queue, waiters, now, function(waiter, mode, channel)
     if behind or waiter == skip or mode == 'F' and passed then
       if waiter == behind then
         behind = nil
       end
-      passed, unwoken = true, behind and 0 or unwoken + 1
-      return unwoken > 16 -- waiters further back find the lock by polling
+      passed, skipped = true, behind and 0 or skipped + 1
+      return skipped > MAX_SKIPPED -- waiters further back find the lock by polling
     end
-    if told == 0 and next then
-      redis.call('SET', next, waiter, 'PX', '100')
+    if woken == 0 and reservation then
+      redis.call('SET', reservation, waiter, 'PX', tostring(RESERVATION_TTL))
     end
-    told, passed = told + 1, true
-    return wake(channel, waiter) or told == 8
+    woken, passed = woken + 1, true
+    return wake(channel, waiter) or woken == MAX_WOKEN
   end)
 end

@@ -1,29 +1,25 @@
--- Raises the fence counters to the token, if the holder still has the locks. If a counter is at the token already,
--- somebody else has put it there. This does not count, as two holders would get the same token.
+-- Raises the fence counters to the token, if the holder still has the locks. A counter that already equals the token
+-- causes a refusal, because another holder may have drawn that number.
 --
--- KEYS the lock of every  ARGV[1] holder
--- name, then the fence    ARGV[2] token
--- counter of every name   ARGV[3] least TTL of the counters, ms; 0: they never expire
---
--- Replies  1                         raised
---          {0, holder, pttl, which}  refused: a lock is lost; who has it ('': nobody), for how many ms, and the index of its name
---          {2, number, others}       refused: the highest counter, and how many others hold the name here
+-- Replies  CODE_GRANTED, CODE_REFUSED, CODE_OUTBID
 
-local names = #KEYS / 2
+local holder, names, token, counterTTL = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4]
+local locks, counters = 0, names -- offsets in KEYS
+
 for i = 1, names do
-  local holder = redis.call('GET', KEYS[i])
-  if holder ~= ARGV[1] then
-    return {0, holder or '', redis.call('PTTL', KEYS[i]), i - 1}
+  local other = redis.call('GET', KEYS[locks + i])
+  if other ~= holder then
+    return {CODE_REFUSED, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1}
   end
 end
-local number = 0
-for _, counter in ipairs(redis.call('MGET', unpack(KEYS, names + 1))) do
-  number = math.max(number, tonumber(counter) or 0)
+local highest = 0
+for _, counter in ipairs(redis.call('MGET', unpack(KEYS, counters + 1, counters + names))) do
+  highest = math.max(highest, tonumber(counter) or 0)
 end
-if number >= tonumber(ARGV[2]) then
-  return {2, number, 0}
+if highest >= tonumber(token) then
+  return {CODE_OUTBID, highest, 0}
 end
-for i = names + 1, #KEYS do
-  keep(KEYS[i], ARGV[2], ARGV[3])
+for i = 1, names do
+  storeCounter(KEYS[counters + i], token, counterTTL)
 end
-return 1
+return CODE_GRANTED

@@ -1,34 +1,28 @@
--- Sets the locks again on a node that has lost some, after a majority has confirmed the lease. It sets all or none.
+-- Restores the locks on a master that has lost some, after a majority has confirmed the lease. It sets all or none.
 --
--- KEYS[1] gone mark       ARGV[1] holder
--- then the lock of every  ARGV[2] TTL of the locks, ms
--- name, then the fence    ARGV[3] token of the lease: no counter will be lower
--- counter of every name   ARGV[4] least TTL of the counters, ms; 0: they never expire
---
--- If the client has the restart guard:
--- at the end RECORD:last  ARGV[5] how long the locks can stay, ms
---
--- Replies  1                         the holder has the locks here
---          {0, holder, pttl, which}  refused: who has a lock, for how many ms, and the index of its name
---          {-1}                      refused: this holder has withdrawn, so the call is late
+-- Replies  CODE_GRANTED, CODE_REFUSED, CODE_TOMBSTONED
 
-local names = math.floor((#KEYS - 1) / 2)
-local seen = redis.call('MGET', KEYS[1], unpack(KEYS, names + 2))
-if seen[1] then
-  return {-1}
+local holder, names, ttl, token, counterTTL, lifetime = unpack(ARGV, 1, 6)
+names = tonumber(names)
+local tombstone = KEYS[1]
+local locks, counters = 1, 1 + names -- offsets in KEYS
+local horizon = counters + names + 1 -- index in KEYS, if there is a lifetime
+
+local values = redis.call('MGET', tombstone, unpack(KEYS, counters + 1, lifetime and horizon or counters + names))
+if values[1] then
+  return {CODE_TOMBSTONED}
 end
-for i = 2, names + 1 do
-  local holder = redis.call('GET', KEYS[i])
-  if holder and holder ~= ARGV[1] then
-    return {0, holder, redis.call('PTTL', KEYS[i]), i - 2}
+for i = 1, names do
+  local other = redis.call('GET', KEYS[locks + i])
+  if other and other ~= holder then
+    return {CODE_REFUSED, other, redis.call('PTTL', KEYS[locks + i]), i - 1}
   end
 end
-for i = 2, names + 1 do
-  redis.call('SET', KEYS[i], ARGV[1], 'NX', 'PX', ARGV[2])
-  local counter = names + i
-  keep(KEYS[counter], math.max(tonumber(seen[i]) or 0, tonumber(ARGV[3])), ARGV[4])
+for i = 1, names do
+  redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)
+  storeCounter(KEYS[counters + i], math.max(tonumber(values[1 + i]) or 0, tonumber(token)), counterTTL)
 end
-if ARGV[5] then
-  note(KEYS[#KEYS], seen[names + 2], clock(), ARGV[5])
+if lifetime then
+  extendHorizon(KEYS[horizon], values[names + 2], clock(), lifetime)
 end
-return 1
+return CODE_GRANTED

@@ -1,19 +1,16 @@
--- Takes the locks over from a detached holder, if that holder has all of them. The replies are those of acquire.lua. In
--- addition to the keys and arguments of grant.lua:
---
--- KEYS at the end, the tombstone   ARGV[8] the detached holder
--- of the detached holder           ARGV[9] TTL of its tombstone, ms
+-- Takes the locks over from a detached holder, if that holder has all of them. It continues grant.lua, and replies like
+-- acquire.lua.
 
 local detached, detachedTombstone, tombstoneTTL = ARGV[8], KEYS[copies + names + 1], ARGV[9]
 
 for i = 1, names do
   local other = redis.call('GET', KEYS[locks + i])
   if other ~= detached and other ~= holder then
-    return {0, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1, 0, 0}
+    return {CODE_REFUSED, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1, 0, 0}
   end
   for _, copy in ipairs(copiesIn(KEYS[copies + i], now, holder)) do
     if copy.holder ~= detached then -- the lock was reloaded from an outdated file
-      return {0, copy.holder, copy.left, i - 1, 0, 0}
+      return {CODE_REFUSED, copy.holder, copy.left, i - 1, 0, 0}
     end
   end
 end
@@ -21,4 +18,4 @@ redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL) -- a delayed repair
 for i = 1, names do
   redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
 end
-return draw()
+return drawNumber()

@@ -1,14 +1,14 @@
--- Tells whether the holder has the locks. Changes nothing.
+-- Reports whether the holder has the locks, without changing them.
 --
--- KEYS the lock of every name   ARGV[1] holder
---
--- Replies  1                         held
---          {0, holder, pttl, which}  not held: who has a lock ('': nobody), for how many ms, and the index of its name
+-- Replies  CODE_GRANTED, CODE_REFUSED
 
-for i, lock in ipairs(KEYS) do
-  local holder = redis.call('GET', lock)
-  if holder ~= ARGV[1] then
-    return {0, holder or '', redis.call('PTTL', lock), i - 1}
+local holder, names = ARGV[1], tonumber(ARGV[2])
+
+for i = 1, names do
+  local lock = KEYS[i]
+  local other = redis.call('GET', lock)
+  if other ~= holder then
+    return {CODE_REFUSED, other or '', redis.call('PTTL', lock), i - 1}
   end
 end
-return 1
+return CODE_GRANTED

@@ -1,34 +1,33 @@
 -- Reports a master's restart state, and optionally resolves its quarantine.
 --
--- KEYS[1] record         ARGV[1] terms of the client: 'KIND LENGTH', or ''
--- KEYS[2] RECORD:last    ARGV[2] the client's clock, µs
--- KEYS[3] RECORD:asked   ARGV[3] 1: restart an unresolved quarantine that a client whose clock is ahead has begun.
--- KEYS[4] RECORD:long            Otherwise it would last until this client's clock has caught up
+-- restart   1: restart an unresolved quarantine that was detected by a client whose clock is ahead. Otherwise it would
+--           last until this client's clock has caught up
+-- expected  optional: resolve the quarantine if this is still the record
+-- endsIn    with expected: in how many ms the quarantine ends; 0: at once
 --
--- To resolve:            ARGV[4] the record that the client has seen; nothing happens if it has changed
---                        ARGV[5] in how many ms the quarantine ends; 0: at once
---
--- Replies  {record, ago, left, longest, behind, long}  see node.Memory; times are in ms
+-- Replies  {record, age, remaining, longest, behind, indexed}  see node.RestartState; times are in ms
 
-local keys, terms, stamp = {record = KEYS[1], last = KEYS[2], asked = KEYS[3]}, ARGV[1], ARGV[2]
+local guard, index = {record = KEYS[1], horizon = KEYS[2], detectedAt = KEYS[3]}, KEYS[4]
+local policy, clientMicros, restart, expected, endsIn = unpack(ARGV, 1, 5)
+
 local now, micros = clock()
-if terms == '' then
-  return {judge(keys, terms), 0, 0, 0, 0, 0}
+if policy == '' then
+  return {currentRecord(guard, policy), 0, 0, 0, 0, 0}
 end
-prune(KEYS[4], now) -- first, so that a master that is out of memory accepts the connection
+removeExpired(index, now) -- first, so that a master that is out of memory accepts the connection
 
-local behind = stamp - (redis.call('GET', keys.asked) or 0) < -1000000
-local record = meet(keys, terms, micros, stamp, behind and ARGV[3] == '1')
+local behind = clientMicros - (redis.call('GET', guard.detectedAt) or 0) < -MAX_SKEW_MICROS
+local record = updateRecord(guard, policy, micros, clientMicros, behind and restart == '1')
 local id, start, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
-local ago = id and since(keys, start, micros, stamp) or 0
-if id and record == ARGV[4] then
-  -- ago may come from the client's clock. From here on only the master's counts, so SINCE has to match it.
-  length = ago + ARGV[5]
-  record = ARGV[5] == '0' and id or string.format('%s told %.0f %.0f', id, micros - ago * 1000, length)
-  resolve(keys, record)
+local age = id and quarantineAge(guard, start, micros, clientMicros) or 0
+if id and record == expected then
+  -- age may come from the client's clock. From here on only the master's counts, so SINCE has to match it.
+  length = age + endsIn
+  record = endsIn == '0' and id or string.format('%s told %.0f %.0f', id, micros - age * 1000, length)
+  resolveQuarantine(guard, record)
 end
 
-local ends, longest = horizon(redis.call('GET', keys.last) or '0', now)
-local left = math.min(ends - now, longest + 1000) -- ends is too late if the clock was set back
-left = math.max(0, left, id and length - ago or 0)
-return {record, ago, left, longest, math.floor((stamp - micros) / 1000), redis.call('ZCARD', KEYS[4])}
+local ends, longest = parseHorizon(redis.call('GET', guard.horizon) or '0', now)
+local left = math.min(ends - now, longest + HORIZON_SLACK) -- ends is too late if the clock was set back
+left = math.max(0, left, id and length - age or 0)
+return {record, age, left, longest, math.floor((clientMicros - micros) / 1000), redis.call('ZCARD', index)}

@@ -1,13 +1,12 @@
--- Removes a waiter's ticket, and wakes those who can get the lock because of that.
+-- Removes a ticket, and wakes the waiters that can now acquire.
 --
--- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
--- ARGV[5] waiter
---
--- Replies  1  the ticket is gone
+-- Replies  CODE_GRANTED
 
-overdue = 1500
-leave(KEYS[3], KEYS[4], ARGV[5])
-if redis.call('EXISTS', KEYS[3]) == 1 then
+local waiter = ARGV[5]
+
+minHeartbeat = MIN_HEARTBEAT
+dequeue(queue, waiters, waiter)
+if redis.call('EXISTS', queue) == 1 then
   wakeNext()
 end
-return 1
+return CODE_GRANTED

@@ -1,26 +1,20 @@
--- Gives a hold its full TTL again, if the holder still has it. It never makes the hold shorter. Otherwise a short
--- extension after a longer one, whose answer was lost, could end the hold before the holder stops.
+-- Resets the TTL of a hold, if the holder still has it. It never shortens a TTL: otherwise a short extension after a
+-- longer one, whose reply was lost, could free the lock before the holder stops.
 --
--- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
--- ARGV[5] TTL of the hold, ms
--- ARGV[6] token of the lease: the counter will not be lower
--- ARGV[7] least TTL of the counter, ms; 0: it never expires
---
--- If the client has the restart guard:
--- KEYS[9] RECORD:last     ARGV[8] how long the hold can stay, ms
---
--- Replies  1                     extended
---          {0, holder, left, 0}  refused: the hold is lost; who has it ('': nobody known), and for how many ms
+-- Replies  CODE_GRANTED, CODE_REFUSED
 
-local refusal = lost()
+local ttl, token, counterTTL, lifetime = unpack(ARGV, 5, 8)
+local horizon = KEYS[9] -- if there is a lifetime
+
+local refusal = checkHeld()
 if refusal then
   return refusal
 end
-redis.call('ZREM', KEYS[3], '') -- removes nothing: a server without memory lets a script go on if it has written something
-lengthen(tonumber(ARGV[5]))
-settle(ARGV[5])
-cover(tonumber(ARGV[6]), ARGV[7])
-if KEYS[9] then
-  note(KEYS[9], redis.call('GET', KEYS[9]), now, ARGV[8])
+redis.call('ZREM', queue, '') -- a no-op: a server that is out of memory lets a script continue after its first write
+extendHold(tonumber(ttl))
+pinSlot(ttl)
+coverToken(tonumber(token), counterTTL)
+if lifetime then
+  extendHorizon(horizon, redis.call('GET', horizon), now, lifetime)
 end
-return 1
+return CODE_GRANTED

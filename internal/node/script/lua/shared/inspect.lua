@@ -1,33 +1,34 @@
--- Tells who has a hold.
+-- Lists the holders.
 --
--- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
---
--- Replies  {counter, waiters, …}  the fence counter, the length of the line, and four values for each hold: the holder, how
---                                 many ms it has left, 0, and 1 for a writer
+-- Replies  {counter, waiters, ...}  the fence counter, the length of the queue, and four values for each hold: its
+--                                   holder, its ms left, 0, and 1 for a writer
 
-local view = {tonumber(redis.call('GET', KEYS[2]) or 0), redis.call('ZCARD', KEYS[3])}
+local isSemaphore = tonumber(ARGV[2]) > 0 -- only a semaphore has permits
+local expiries = isSemaphore and KEYS[6] or holders
+local writer = not isSemaphore and KEYS[6]
+
+local view = {tonumber(redis.call('GET', fence) or 0), redis.call('ZCARD', queue)}
 
 local listed = {}
 
-local function add(other, left, writes)
+local function addHold(other, left, writes)
   listed[other] = true
   for _, value in ipairs({other, left, 0, writes}) do
     view[#view + 1] = value
   end
 end
 
-local isSemaphore = tonumber(ARGV[2]) > 0
-local shared = redis.call('ZRANGE', isSemaphore and KEYS[6] or KEYS[5], 0, -1, 'WITHSCORES')
+local shared = redis.call('ZRANGE', expiries, 0, -1, 'WITHSCORES')
 for i = 1, #shared, 2 do
-  add(shared[i], shared[i + 1] - now, 0)
+  addHold(shared[i], shared[i + 1] - now, 0)
 end
-local only = not isSemaphore and redis.call('GET', KEYS[6])
-if only then
-  add(only, redis.call('PTTL', KEYS[6]), 1)
+local exclusive = writer and redis.call('GET', writer)
+if exclusive then
+  addHold(exclusive, redis.call('PTTL', writer), 1)
 end
-for _, copy in ipairs(copiesIn(KEYS[7], now)) do
+for _, copy in ipairs(copiesIn(copies, now)) do
   if not listed[copy.holder] then
-    add(copy.holder, copy.left, copy.mode == 'W' and 1 or 0)
+    addHold(copy.holder, copy.left, copy.mode == 'W' and 1 or 0)
   end
 end
 return view

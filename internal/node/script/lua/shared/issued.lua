@@ -2,35 +2,33 @@
 -- available if the counter has skipped it.
 --
 -- issued  ZSET  number -> number: every number given out from the lowest member to the highest. It exists only while
---               there are several holders, and covers the last two seconds' worth of numbers
-
-local issued = KEYS[8]
+--               there are several holders, and covers the numbers of the last ISSUED_WINDOW ms
 
 local function decimal(number) return string.format('%.0f', number) end
 
--- advance moves the fence counter up from counter to number. retain is its least TTL, as for keep.
-local function advance(counter, number, retain)
+-- advanceCounter moves the fence counter up from counter to number.
+local function advanceCounter(counter, number, counterTTL)
   local from, to = decimal(counter > 0 and counter or number), decimal(number) -- a lost counter has skipped nothing
-  keep(KEYS[2], to, retain)
-  if others() == 0 then
+  storeCounter(fence, to, counterTTL)
+  if countOthers() == 0 then
     return
   end
   if redis.call('ZSCORE', issued, from) then
-    redis.call('ZREMRANGEBYSCORE', issued, '-inf', decimal(counter - 2000000))
+    redis.call('ZREMRANGEBYSCORE', issued, '-inf', decimal(counter - ISSUED_WINDOW * 1000))
   else -- another primitive or an earlier release has moved the counter, and may have given out any number on the way
     redis.call('DEL', issued)
   end
   redis.call('ZADD', issued, from, from, to, to)
-  redis.call('PEXPIRE', issued, math.min(2000, redis.call('PTTL', KEYS[5])))
+  redis.call('PEXPIRE', issued, math.min(ISSUED_WINDOW, redis.call('PTTL', holders)))
 end
 
--- cover makes sure that the fence counter is at least token, and lives for at least retain.
-local function cover(token, retain)
-  local counter = tonumber(redis.call('GET', KEYS[2])) or 0
+-- coverToken ensures that the fence counter is at least token, and lives for at least counterTTL.
+local function coverToken(token, counterTTL)
+  local counter = tonumber(redis.call('GET', fence)) or 0
   if counter < token then
-    advance(counter, token, retain)
+    advanceCounter(counter, token, counterTTL)
   else
-    keep(KEYS[2], counter, retain)
+    storeCounter(fence, counter, counterTTL)
   end
 end
 
@@ -39,4 +37,3 @@ local function takeSkipped(number)
   local below = redis.call('ZCOUNT', issued, '-inf', number)
   return below > 0 and below < redis.call('ZCARD', issued) and redis.call('ZADD', issued, number, number) == 1
 end
-

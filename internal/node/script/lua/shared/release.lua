@@ -1,33 +1,27 @@
--- Ends a hold, in whatever slot, and wakes those who can now get the lock. If a call of this holder may still arrive,
--- it leaves a mark, so that this call is refused.
+-- Ends a hold, in any slot, and wakes the waiters that can now acquire. If a call of this holder may still arrive, it
+-- leaves a tombstone that refuses the call.
 --
--- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
--- ARGV[5] life of the mark, ms; 0: no mark
--- ARGV[6] 1: leave the mark even if the hold was found, as more than one call may arrive late
+-- waiter  optional: it keeps waiting, so its ticket is stored again if there was a hold
 --
--- If the waiter goes on waiting, its ticket is stored again where there was a hold:
--- ARGV[7] waiter
--- ARGV[8] number of its ticket; 0: draw one
--- ARGV[9] channel of its client
---
--- Replies  1                     released
---          {0, holder, left, 0}  refused: the holder did not have the hold, and has none now; who has it ('': nobody known), and
---                                for how many ms
+-- Replies  CODE_GRANTED
+--          CODE_REFUSED  the holder did not have this hold, and has none now
 
-overdue = 1500
-local has = mine
-local refusal = lost()
-if has then
-  drop()
-  if redis.call('EXISTS', KEYS[5]) == 0 then
-    redis.call('DEL', KEYS[8])
+local tombstoneTTL, forceTombstone, waiter, ticket, channel = unpack(ARGV, 5, 9)
+
+minHeartbeat = MIN_HEARTBEAT
+local hadHold = mine
+local refusal = checkHeld()
+if hadHold then
+  dropHold()
+  if redis.call('EXISTS', holders) == 0 then
+    redis.call('DEL', issued)
   end
-  if ARGV[7] then
-    join(KEYS[3], KEYS[4], now, micros, ARGV[7], ARGV[8], mode(), ARGV[9])
+  if waiter then
+    enqueue(queue, waiters, now, micros, waiter, ticket, ticketMode, channel)
   end
-  wakeNext(ARGV[7])
+  wakeNext(waiter)
 end
-if ARGV[5] ~= '0' and (refusal or ARGV[6] == '1') then
-  redis.call('SET', KEYS[1], '', 'PX', ARGV[5])
+if tombstoneTTL ~= '0' and (refusal or forceTombstone == '1') then
+  redis.call('SET', tombstone, '', 'PX', tombstoneTTL)
 end
-return refusal or 1
+return refusal or CODE_GRANTED

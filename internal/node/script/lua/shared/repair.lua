@@ -1,30 +1,23 @@
--- Gives a hold back to its holder on a node that has lost it, after a majority has confirmed it.
+-- Restores a hold on a master that has lost it, after a majority has confirmed the lease.
 --
--- KEYS, ARGV[1] to ARGV[4]: see semaphore.lua and rw.lua
--- ARGV[5] TTL of the hold, ms
--- ARGV[6] token of the lease: the counter will not be lower
--- ARGV[7] least TTL of the counter, ms; 0: it never expires
---
--- If the client has the restart guard:
--- KEYS[9] RECORD:last     ARGV[8] how long the hold can stay, ms
---
--- Replies  1                     the holder has it here
---          {0, holder, left, 0}  refused: who has it, and for how many ms
---          {-1}                  refused: this holder has withdrawn, so the call is late
+-- Replies  CODE_GRANTED, CODE_REFUSED, CODE_TOMBSTONED
 
-if redis.call('GET', KEYS[1]) == '' then
-  return {-1}
+local ttl, token, counterTTL, lifetime = unpack(ARGV, 5, 8)
+local horizon = KEYS[9] -- if there is a lifetime
+
+if redis.call('GET', tombstone) == '' then
+  return {CODE_TOMBSTONED}
 end
-if lost() then
-  local refusal = rival()
+if checkHeld() then
+  local refusal = checkRepair()
   if refusal then
     return refusal
   end
-  take(tonumber(ARGV[5]))
+  takeHold(tonumber(ttl))
 end
-settle(ARGV[5])
-cover(tonumber(ARGV[6]), ARGV[7])
-if KEYS[9] then
-  note(KEYS[9], redis.call('GET', KEYS[9]), now, ARGV[8])
+pinSlot(ttl)
+coverToken(tonumber(token), counterTTL)
+if lifetime then
+  extendHorizon(horizon, redis.call('GET', horizon), now, lifetime)
 end
-return 1
+return CODE_GRANTED

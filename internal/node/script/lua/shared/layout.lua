@@ -1,0 +1,23 @@
+-- The keys and arguments common to all steps of semaphores and read-write locks, which have a single name. A script is
+-- this file, the primitive (semaphore.lua, or rw.lua with reader.lua or writer.lua), and the step. KEYS[5..6] and
+-- ARGV[2..4] belong to the primitive; the step's own start at KEYS[9] and ARGV[5].
+--
+-- Each primitive defines the following. The check functions return a refusal, or nil.
+--
+-- mine                           truthy if the holder has a hold
+-- ticketMode                     the MODE of its tickets: see queue.lua
+-- isGranted()                    whether a repeated acquire already has what it asks for
+-- checkAcquire(waiter, settled)  refuses if a holder, a copy or an earlier ticket conflicts
+-- checkRepair()                  refuses if a holder conflicts
+-- checkHeld()                    refuses if the hold is lost
+-- takeHold(ttl), dropHold()      add and remove the hold
+-- extendHold(ttl)                makes the hold last at least ttl ms from now
+-- heldSlot(), pinSlot(ttl)       return the hold's slot, and make it final
+-- countOthers()                  the number of other holders
+-- wakeNext(skip)                 wakes the waiters that can now acquire, except skip
+
+local tombstone, fence, queue, waiters = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
+local holders = KEYS[5] -- the slots or the readers
+local copies, issued = KEYS[7], KEYS[8]
+local holder = ARGV[1]
+local now, micros = clock()

@@ -1,5 +1,6 @@
 // Package script implements every lock operation as a Lua script. It encodes an operation as the keys and arguments of
-// its script, and decodes the reply into a vote. Package redisnode runs the scripts on Redis, package memnode in memory.
+// its script, and decodes the reply into a vote. Package redisnode runs the scripts on Redis, package memnode in
+// memory.
 //
 // A script is a concatenation of files from the lua directory: helpers first, then the step. Its upper-case constants,
 // including the reply codes, are defined in constants.go.

@@ -158,7 +158,8 @@ func decodePage(reply []any) (node.Vote, bool) {
 		}
 		page.Entries = append(page.Entries, node.Entry{Key: key, Hold: hold, Remaining: millis(left)})
 	}
-	return node.Vote{Verdict: node.Granted, Restart: &node.RestartState{Record: node.Record(record), Page: page}}, isText && isNumber
+	state := &node.RestartState{Record: node.Record(record), Page: page}
+	return node.Vote{Verdict: node.Granted, Restart: state}, isText && isNumber
 }
 
 // decodeView reads the reply to an Inspect.

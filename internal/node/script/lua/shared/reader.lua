@@ -58,7 +58,7 @@ local takeHold = extendHold
 
 local checkRepair = checkWriter
 
-local function dropHold() return redis.call('ZREM', readers, holder) == 1 end
+local function dropHold() redis.call('ZREM', readers, holder) end
 
 local function checkHeld()
   return not mine and (checkWriter() or {CODE_REFUSED, '', PTTL_MISSING, 0}) or nil

@@ -23,7 +23,7 @@ local function wakeEligible(skip, all)
   end)
 end
 
--- checkWriter returns the refusal because of another writer, or nil if there is none.
+-- checkWriter returns a refusal that names another writer, or nil if there is none.
 local function checkWriter()
   local other = redis.call('GET', writer)
   if other and other ~= holder then
@@ -31,7 +31,7 @@ local function checkWriter()
   end
 end
 
--- checkCopies returns the refusal because of a copy, or nil. Those of readers count only if all is set.
+-- checkCopies returns a refusal that names a conflicting copy, or nil. Readers' copies count only if all is set.
 local function checkCopies(all)
   for _, copy in ipairs(copiesIn(copies, now, holder)) do
     if all or copy.mode == 'W' then

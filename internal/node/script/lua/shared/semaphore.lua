@@ -71,9 +71,6 @@ local function firstFree(from, to)
   end
 end
 
--- holdsWanted reports whether the holder has the slot that it asks for.
-local function holdsWanted() return mine and (mine == wanted or wanted < 0) end
-
 -- isGranted lets a copy in the same slot take precedence: the grant may have been reloaded from disk after the slot had
 -- passed to another holder (I2).
 local function isGranted()
@@ -131,7 +128,7 @@ end
 -- wakeNext wakes the waiters that have a free slot now, but had none before. If all want the same number of permits,
 -- this is one waiter.
 local function wakeNext(skip)
-  local most = countFree(tonumber(redis.call('HGET', waiters, 'permits') or ticketMode))
+  local most = countFree(tonumber(redis.call('HGET', waiters, 'permits') or permits))
   local passed = most > 0 and eachEligible(function(waiter, position, free, channel)
     if position == free and waiter ~= skip then
       wake(channel, waiter)
@@ -148,7 +145,7 @@ local function wakeNext(skip)
   end
 end
 
--- slotRefusal returns the refusal because of the holder of a slot. If the slot is free, the refusal says so.
+-- slotRefusal returns a refusal that names the holder of a slot, if there is one.
 local function slotRefusal(slot)
   local other = redis.call('ZRANGEBYSCORE', slots, slot, slot)[1]
   return {CODE_REFUSED, other or '', other and redis.call('ZSCORE', expiries, other) - now or PTTL_MISSING, 0}
@@ -186,7 +183,7 @@ local function checkAcquire(waiter, settled, checkOnly)
   if choice == tostring(SLOT_EXACT) or checkOnly then
     return nil
   end
-  if choice == tostring(SLOT_RANKED) and free <= MAX_VISITS then -- with more free slots, the masters would rarely agree on a rank
+  if choice == tostring(SLOT_RANKED) and free <= MAX_VISITS then -- with more, masters would rarely agree on a rank
     wanted = -1
     for _ = 0, before do
       wanted = firstFree(wanted + 1, permits - 1)
@@ -222,16 +219,15 @@ end
 -- pinSlot refuses further acquires by this holder: they are late, and would move the hold.
 local function pinSlot(ttl) redis.call('SET', tombstone, 'held', 'PX', ttl) end
 
--- dropHold removes what the holder has, in whatever slot. It reports whether there was anything.
 local function dropHold()
   redis.call('DEL', tombstone)
   redis.call('ZREM', slots, holder)
-  return redis.call('ZREM', expiries, holder) == 1
+  redis.call('ZREM', expiries, holder)
 end
 
 -- checkHeld also releases any other slot that the holder has, because it is not part of the lease.
 local function checkHeld()
-  if holdsWanted() then
+  if mine and (mine == wanted or wanted < 0) then
     return nil
   end
   if mine then

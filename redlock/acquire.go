@@ -12,16 +12,16 @@ import (
 )
 
 // acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
-func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
-	c := t.begin(ctx, "Acquire")
-	if err := t.enter(ctx); err != nil {
+func (t *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
+	c := t.beginAcquire(ctx, "Acquire")
+	if err := t.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
 	defer t.client.engine.EndOp()
 	defer func() { c.end(lease, err) }() // before Leave, so that Shutdown waits until the observers know
 	if t.blockedBy(ownLeases(ctx), nil) {
-		return nil, t.fail(nil, ErrWouldDeadlock, ErrNotAcquired)
+		return nil, t.acquireError(nil, ErrWouldDeadlock, ErrNotAcquired)
 	}
 	waiting := ctx
 	if t.config.wait > 0 {
@@ -32,7 +32,7 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 	w, position := t.client.waiters.Join(t.request(), waitq.Backoff(t.config.retry))
 	defer w.Leave()
 	if position > 1 {
-		c.waits(position)
+		c.recordWait(position)
 	}
 	for attempt := 1; w.TakeTurn(waiting); attempt++ {
 		lease, res, err := t.attempt(waiting, &c, w)
@@ -41,47 +41,47 @@ func (t *target) acquire(ctx context.Context) (lease *Lease, err error) {
 		case lease != nil || err != nil:
 			return lease, err
 		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
-		case permanent(res):
-			return nil, t.lost(res)
+		case isPermanent(res):
+			return nil, t.attemptError(res)
 		case t.blockedBy(ownLeases(ctx), res.Votes):
-			return nil, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
+			return nil, t.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		case attempt == t.config.retry.Attempts:
-			return nil, t.lost(w.Last(c.began), ErrAttemptsExhausted)
+			return nil, t.attemptError(w.Last(c.began), ErrAttemptsExhausted)
 		default:
-			c.waits(w.Refused(res))
+			c.recordWait(w.Refused(res))
 			w.Wait(waiting, res, attempt)
 		}
 	}
 	last := w.Last(c.began)
-	failure := t.gaveUp(ctx, waiting, last)
+	failure := t.interruptedError(ctx, waiting, last)
 	if errors.Is(waiting.Err(), context.DeadlineExceeded) && t.blockedBy(allLeases(ctx), last.Votes) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
 	}
 	return nil, failure
 }
 
-// enter enters the engine. It returns an error if no attempt can be made.
-func (t *target) enter(ctx context.Context) error {
+// beginOp enters the engine. It returns an error if no attempt can be made.
+func (t *lockSpec) beginOp(ctx context.Context) error {
 	switch {
 	case t.err != nil:
-		return t.unfit()
+		return t.validationError()
 	case t.client == nil:
-		return invalid("acquire", "", "the lock was not made by a client: use client.Mutex(name), for example")
+		return invalidError("acquire", "", "the lock was not made by a client: use client.Mutex(name), for example")
 	case t.client.isClosed():
-		return t.fail(nil, ErrClosed)
+		return t.acquireError(nil, ErrClosed)
 	case ctx.Err() != nil:
-		return t.fail(nil, causesOf(ctx)...)
+		return t.acquireError(nil, causesOf(ctx)...)
 	case !t.client.engine.BeginOp():
-		return t.fail(nil, ErrClosed)
+		return t.acquireError(nil, ErrClosed)
 	}
 	return nil
 }
 
 // attemptOnce makes an attempt with a new holder id.
-func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) (*Lease, quorum.Result, error) {
+func (t *lockSpec) attemptOnce(waiting context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
 	if err != nil {
-		return nil, quorum.Result{}, t.fail(nil, err)
+		return nil, quorum.Result{}, t.acquireError(nil, err)
 	}
 	req := t.request()
 	req.Replaces = c.replaces
@@ -93,11 +93,11 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 	if claim == nil {
 		isTry := w == nil && c.replaces == nil
 		if isTry && !res.Interrupted && !res.Unreachable() && t.blockedBy(ownLeases(c.ctx), res.Votes) {
-			return nil, res, t.fail(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
+			return nil, res, t.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		}
 		return nil, res, nil
 	}
-	if err := t.showToken(waiting, claim, &res); err != nil {
+	if err := t.fenceClaim(waiting, claim, &res); err != nil {
 		return nil, res, err
 	}
 	lease := newLease(c, req.Holder, claim, res)
@@ -105,18 +105,18 @@ func (t *target) attemptOnce(waiting context.Context, c *call, w *waitq.Waiter) 
 		lease.position = c.position
 		w.Acquired()
 	}
-	if !lease.enroll(c, res) { // the client was closed meanwhile
+	if !lease.register(c, res) { // the client was closed meanwhile
 		claim.ReleaseAsync(0) // without a minimum hold, as nobody has held the lock
-		return nil, res, t.fail(nil, ErrClosed)
+		return nil, res, t.acquireError(nil, ErrClosed)
 	}
 	return lease, res, nil
 }
 
-// gaveUp returns the error of a wait that was ended by the client, the context or WithWait. It has the class and the
+// interruptedError returns the error of a wait that was ended by the client, the context or WithWait. It has the class and the
 // votes of res, which is the last attempt that was decided. If there was none because time ran out, the masters were
 // too slow, and their answers so far give the class. If the call was cancelled before it knew anything, the error has
 // no class.
-func (t *target) gaveUp(ctx, waiting context.Context, res quorum.Result) *Error {
+func (t *lockSpec) interruptedError(ctx, waiting context.Context, res quorum.Result) *Error {
 	var cause []error
 	switch {
 	case t.client.isClosed():
@@ -127,12 +127,12 @@ func (t *target) gaveUp(ctx, waiting context.Context, res quorum.Result) *Error 
 		cause = []error{ErrWaitExpired}
 	}
 	if !res.Interrupted || errors.Is(waiting.Err(), context.DeadlineExceeded) {
-		cause = append(cause, class(res))
+		cause = append(cause, errorClass(res))
 	}
-	return t.fail(res.Votes, cause...)
+	return t.acquireError(res.Votes, cause...)
 }
 
-func (t *target) fail(votes []node.Vote, causes ...error) *Error {
+func (t *lockSpec) acquireError(votes []node.Vote, causes ...error) *Error {
 	return &Error{Op: "acquire", Name: t.name, Votes: t.nodeVotes(votes), causes: causes}
 }
 

@@ -17,18 +17,18 @@ const suspendCheck = 100 * time.Millisecond
 type agenda struct {
 	clock drift.Clock
 
-	mu     sync.Mutex
-	leases leaseHeap
-	closed bool
-	timer  *time.Timer   // runs while there are leases; nil before the first
-	fires  time.Time     // when the timer fires
-	seen   drift.Instant // when it last fired, or a little earlier, by the clock
-	woke   time.Time     // the same by the time of timers
-	gap    time.Duration // time between the last two times that it fired
+	mu        sync.Mutex
+	leases    leaseHeap
+	closed    bool
+	timer     *time.Timer   // runs while there are leases; nil before the first
+	firesAt   time.Time     // when the timer fires
+	lastClock drift.Instant // when it last fired, or a little earlier, by the clock
+	lastTimer time.Time     // the same by the time of timers
+	gap       time.Duration // time between the last two times that it fired
 }
 
-// add adds a lease that needs attention at the time due. It returns false if the agenda is closed.
-func (a *agenda) add(l *Lease, due time.Time) bool {
+// Add adds a lease that needs attention at the time due. It returns false if the agenda is closed.
+func (a *agenda) Add(l *Lease, due time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -37,16 +37,16 @@ func (a *agenda) add(l *Lease, due time.Time) bool {
 	l.due = due
 	heap.Push(&a.leases, l)
 	if len(a.leases) == 1 {
-		a.seen, a.woke, a.gap = l.start, time.Now(), 0 // reading the clock again would cost a system call
-		a.arm()
-	} else if due.Before(a.fires) {
-		a.arm()
+		a.lastClock, a.lastTimer, a.gap = l.start, time.Now(), 0 // reading the clock again would cost a system call
+		a.resetTimer()
+	} else if due.Before(a.firesAt) {
+		a.resetTimer()
 	}
 	return true
 }
 
-// move changes the time at which a lease needs attention, if the lease is in the agenda.
-func (a *agenda) move(l *Lease, due time.Time) {
+// Move changes the time at which a lease needs attention, if the lease is in the agenda.
+func (a *agenda) Move(l *Lease, due time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if l.place == 0 {
@@ -54,13 +54,13 @@ func (a *agenda) move(l *Lease, due time.Time) {
 	}
 	l.due = due
 	heap.Fix(&a.leases, l.place-1)
-	if due.Before(a.fires) {
-		a.arm()
+	if due.Before(a.firesAt) {
+		a.resetTimer()
 	}
 }
 
-// remove removes a lease.
-func (a *agenda) remove(l *Lease) {
+// Remove removes a lease.
+func (a *agenda) Remove(l *Lease) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if l.place != 0 {
@@ -71,18 +71,18 @@ func (a *agenda) remove(l *Lease) {
 	}
 }
 
-// close returns all leases, and accepts no more.
-func (a *agenda) close() []*Lease {
+// Close returns all leases, and accepts no more.
+func (a *agenda) Close() []*Lease {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closed = true
 	return append([]*Lease(nil), a.leases...)
 }
 
-// arm sets the timer for the first lease. The caller holds mu, and there is a lease.
-func (a *agenda) arm() {
+// resetTimer sets the timer for the first lease. The caller holds mu, and there is a lease.
+func (a *agenda) resetTimer() {
 	wait := max(0, min(suspendCheck, time.Until(a.leases[0].due)))
-	a.fires = time.Now().Add(wait)
+	a.firesAt = time.Now().Add(wait)
 	if a.timer == nil {
 		a.timer = time.AfterFunc(wait, a.fire)
 		return
@@ -93,23 +93,23 @@ func (a *agenda) arm() {
 // fire calls tick for the leases that need attention. If the clock has counted more time than the timers, these are
 // late, and it calls tick for all leases (I4).
 func (a *agenda) fire() {
-	for _, l := range a.dueNow() {
-		l.tick()
+	for _, l := range a.collectDue() {
+		l.onDue()
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.leases) > 0 {
-		a.arm()
+		a.resetTimer()
 	}
 }
 
-func (a *agenda) dueNow() []*Lease {
+func (a *agenda) collectDue() []*Lease {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now, seen := time.Now(), a.clock.Now() // read both first: if the machine is suspended here, this is noticed now or the next time
-	a.gap = a.clock.Since(a.seen)
-	slept := a.gap-now.Sub(a.woke) > suspendCheck/2
-	a.seen, a.woke = seen, now
+	a.gap = a.clock.Since(a.lastClock)
+	slept := a.gap-now.Sub(a.lastTimer) > suspendCheck/2
+	a.lastClock, a.lastTimer = seen, now
 	if slept {
 		return append([]*Lease(nil), a.leases...)
 	}
@@ -123,11 +123,11 @@ func (a *agenda) dueNow() []*Lease {
 	return due
 }
 
-// stood is how long the process or the machine has just stood still. It is known because the timer fires often.
-func (a *agenda) stood() time.Duration {
+// LastStall is how long the process or the machine has just LastStall still. It is known because the timer fires often.
+func (a *agenda) LastStall() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return max(a.gap, a.clock.Since(a.seen))
+	return max(a.gap, a.clock.Since(a.lastClock))
 }
 
 // leaseHeap is a heap.Interface. The place of a lease is its index plus 1, or 0 if it is not in the heap.

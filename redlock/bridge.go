@@ -21,7 +21,7 @@ func (internals) New(nodes []node.Node, clock drift.Clock, opts ...ClientOption)
 		return nil, err
 	}
 	if len(nodes) == 0 {
-		return nil, invalid("new", "", "no masters")
+		return nil, invalidError("new", "", "no masters")
 	}
 	config.setGuard(len(nodes), false, 0)
 	return newClient(config, nodes, clock, false), nil
@@ -31,8 +31,8 @@ func (internals) Open(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	return openSettings(s, opts...)
 }
 
-func (internals) WithCallHook(begin witnessFunc) ClientOption {
-	return clientOption(func(c *clientConfig) { c.witness = begin })
+func (internals) WithCallHook(begin callHook) ClientOption {
+	return clientOption(func(c *clientConfig) { c.callHook = begin })
 }
 
 func (internals) WithRand(r drift.Rand) ClientOption {
@@ -51,7 +51,7 @@ func NewOver(nodes []node.Node, clock drift.Clock, opts ...ClientOption) (*Clien
 // Deprecated: Use [Open] or [OpenEnv].
 func OpenWith(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	if s == nil {
-		return nil, invalid("open", "", "the settings are nil: use Open or OpenEnv")
+		return nil, invalidError("open", "", "the settings are nil: use Open or OpenEnv")
 	}
 	return openSettings(s, opts...)
 }

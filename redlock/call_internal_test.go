@@ -8,15 +8,15 @@ import (
 )
 
 func TestWithoutAnObserverNothingIsAllocated(t *testing.T) {
-	h := &target{client: &Client{config: &clientConfig{}}, name: "a"}
-	l := &Lease{client: h.client, target: h, id: 7}
+	h := &lockSpec{client: &Client{config: &clientConfig{}}, name: "a"}
+	l := &Lease{client: h.client, spec: h, id: 7}
 	got := testing.AllocsPerRun(1000, func() {
-		c := h.begin(t.Context(), "Acquire")
-		c.waits(1)
-		c.won(l, quorum.Result{})
+		c := h.beginAcquire(t.Context(), "Acquire")
+		c.recordWait(1)
+		c.emitAcquired(l, quorum.Result{})
 		c.end(nil, ErrNotAcquired)
-		l.tell(func(a Acquisition, now time.Time) Event {
-			return LossEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: l.over}
+		l.emit(func(a Acquisition, now time.Time) Event {
+			return LossEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: l.endErr}
 		})
 	})
 	if got != 0 {

@@ -16,18 +16,18 @@ import (
 // Client gives you locks on a fixed set of masters. It is safe for concurrent use. Create one when your process starts,
 // and use it for all locks.
 type Client struct {
-	config   *clientConfig
-	engine   *quorum.Engine
-	clock    drift.Clock
-	chance   drift.Rand
-	slotted  bool // a master is a cluster: all keys of a script must be in the same slot
-	agenda   agenda
-	pending  pendingWork
-	extender extender
-	waiters  *waitq.Manager
-	journal  *journal
-	audience audience
-	health   *health
+	config    *clientConfig
+	engine    *quorum.Engine
+	clock     drift.Clock
+	rand      drift.Rand
+	slotted   bool // a master is a cluster: all keys of a script must be in the same slot
+	scheduler agenda
+	pending   pendingWork
+	renewer   renewer
+	waiters   *waitq.Manager
+	log       *journal
+	observers observerSet
+	health    *health
 
 	warnedNoPubSub atomic.Bool
 
@@ -38,25 +38,25 @@ type Client struct {
 
 func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slotted bool) *Client {
 	if len(nodes)%2 == 0 {
-		config.log().Warn("redlock: the number of masters is even, so with one less just as many could fail", slog.Int("nodes", len(nodes)))
+		config.currentLogger().Warn("redlock: the number of masters is even, so with one less just as many could fail", slog.Int("nodes", len(nodes)))
 	}
 	c := &Client{
-		journal: newJournal(config.log),
-		config:  config,
-		engine:  quorum.New(nodes, clock, config.rand, config.driftFactor),
-		clock:   clock,
-		chance:  config.rand,
-		slotted: slotted,
-		agenda:  agenda{clock: clock},
-		pending: pendingWork{running: map[*Lease]struct{}{}},
-		closed:  make(chan struct{}),
-		ended:   make(chan struct{}),
+		log:       newJournal(config.currentLogger),
+		config:    config,
+		engine:    quorum.New(nodes, clock, config.rand, config.driftFactor),
+		clock:     clock,
+		rand:      config.rand,
+		slotted:   slotted,
+		scheduler: agenda{clock: clock},
+		pending:   pendingWork{running: map[*Lease]struct{}{}},
+		closed:    make(chan struct{}),
+		ended:     make(chan struct{}),
 	}
 	c.waiters = waitq.New(waitq.Config{
-		Engine: c.engine, Prefix: config.prefix, Rand: c.chance, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
+		Engine: c.engine, Prefix: config.prefix, Rand: c.rand, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
 	})
 	c.health = newHealth(c, len(nodes))
-	c.engine.OnReply(c.health.hear)
+	c.engine.OnReply(c.health.Observe)
 	c.engine.SetRestartGuard(config.guard, config.timeout())
 	c.engine.Start()
 	for _, o := range config.observers {
@@ -68,7 +68,7 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 
 func (c *Client) warnSettings(warnings []env.Warning) {
 	for _, w := range warnings {
-		c.journal.write(slog.LevelWarn, "redlock: "+w.Problem,
+		c.log.Log(slog.LevelWarn, "redlock: "+w.Problem,
 			slog.String("consequence", w.Consequence), slog.String("advice", w.Advice))
 	}
 }
@@ -87,8 +87,8 @@ func (c *Client) Nodes() []string {
 
 // warnNoPubSub logs once that a master cannot deliver wake-ups, unless the log already says that it is failing.
 func (c *Client) warnNoPubSub(master int, channel string, err error) {
-	if !c.health.isIll(master) && !c.warnedNoPubSub.Swap(true) {
-		c.journal.write(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
+	if !c.health.Failing(master) && !c.warnedNoPubSub.Swap(true) {
+		c.log.Log(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
 			slog.String("node", c.health.name(master)), slog.String("channel", channel), slog.Any("error", err))
 	}
 }
@@ -102,8 +102,8 @@ func (c *Client) isClosed() bool {
 	}
 }
 
-// pause waits for d. It returns false if ctx has ended or the client was closed first.
-func (c *Client) pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx has ended or the client was closed first.
+func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

@@ -48,7 +48,7 @@ func goroutineID() string {
 
 // blockedBy reports whether one of leases must end before t can be acquired. Other clients may use other masters, so
 // their leases count only if votes name them.
-func (t *target) blockedBy(leases []*Lease, votes []node.Vote) bool {
+func (t *lockSpec) blockedBy(leases []*Lease, votes []node.Vote) bool {
 	permits := 0
 	for _, l := range leases {
 		if refusedFor(l, votes) {
@@ -57,7 +57,7 @@ func (t *target) blockedBy(leases []*Lease, votes []node.Vote) bool {
 		if l.client != t.client {
 			continue
 		}
-		if t.primitive == node.Semaphore && l.target.primitive == node.Semaphore && t.name == l.target.name {
+		if t.primitive == node.Semaphore && l.spec.primitive == node.Semaphore && t.name == l.spec.name {
 			permits++
 		}
 		if t.excludes(l) || t.permits > 0 && permits >= t.permits {
@@ -77,13 +77,13 @@ func refusedFor(l *Lease, votes []node.Vote) bool {
 }
 
 // excludes reports whether l must end before t can be acquired.
-func (t *target) excludes(l *Lease) bool {
+func (t *lockSpec) excludes(l *Lease) bool {
 	switch t.primitive {
 	case node.Mutex:
-		return l.target.primitive == node.Mutex && slices.ContainsFunc(t.names, func(name string) bool { return slices.Contains(l.target.names, name) })
+		return l.spec.primitive == node.Mutex && slices.ContainsFunc(t.names, func(name string) bool { return slices.Contains(l.spec.names, name) })
 	case node.Reader, node.Writer:
 		has := l.claim.Primitive()
-		return t.name == l.target.name && (has == node.Writer || has == node.Reader && t.primitive == node.Writer)
+		return t.name == l.spec.name && (has == node.Writer || has == node.Reader && t.primitive == node.Writer)
 	default:
 		return false
 	}

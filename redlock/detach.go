@@ -25,45 +25,45 @@ import (
 // then unchanged. If the lease has already ended, it matches [ErrLeaseLost], [ErrReleased] or [ErrClosed].
 func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
 	l = l.orNone()
-	tell := l.target.announce(ctx, "Detach", l.target.config.ttl)
+	tell := l.spec.beginCall(ctx, "Detach", l.spec.config.ttl)
 	defer func() { tell(nil, err) }()
 	if err := l.checkDetachable(); err != nil {
 		return "", err
 	}
-	if err := l.begin(ctx, "detach"); err != nil {
+	if err := l.beginOp(ctx, "detach"); err != nil {
 		return "", err
 	}
-	defer l.done()
+	defer l.endOp()
 	// Only masters that have the lock can vote for the successor, and an extension repairs the others.
 	if res := l.claim.Extend(max(l.Validity(), time.Millisecond)).Wait(ctx); res.Refuted() {
-		return "", l.failed(ctx, "detach", res)
+		return "", l.handleFailedRound(ctx, "detach", res)
 	}
 	if l.Validity() == 0 || !l.end(nil, ErrDetached) {
-		return "", l.check("detach")
+		return "", l.checkHeld("detach")
 	}
-	l.tell(func(a Acquisition, now time.Time) Event {
+	l.emit(func(a Acquisition, now time.Time) Event {
 		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Detached: true}
 	})
-	return formatHandle(l.claim.Detached(), l.target.keys), nil
+	return formatHandle(l.claim.Detached(), l.spec.keys), nil
 }
 
 func (l *Lease) checkDetachable() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.target.primitive != node.Mutex:
-		return invalid("detach", l.target.name, "only a mutex or group can be detached, not a %v", l.target.primitive)
-	case l.working != nil:
-		return invalid("detach", l.target.name, "Do releases its lease: use Acquire or TryAcquire")
+	case l.spec.primitive != node.Mutex:
+		return invalidError("detach", l.spec.name, "only a mutex or group can be detached, not a %v", l.spec.primitive)
+	case l.workDone != nil:
+		return invalidError("detach", l.spec.name, "Do releases its lease: use Acquire or TryAcquire")
 	}
 	return nil
 }
 
 // resume makes one attempt to replace the holder of handle.
-func (t *target) resume(ctx context.Context, handle string) (lease *Lease, err error) {
-	c := t.begin(ctx, "Resume")
+func (t *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, err error) {
+	c := t.beginAcquire(ctx, "Resume")
 	c.replaces = new(quorum.Detached)
-	if err := t.enter(ctx); err != nil {
+	if err := t.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
@@ -104,19 +104,19 @@ func formatHandle(d quorum.Detached, keys []node.Keys) string {
 }
 
 // parseHandle reverses formatHandle. Its errors do not quote the handle.
-func (t *target) parseHandle(handle string) (quorum.Detached, error) {
+func (t *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
 	fields := strings.Split(handle, ".")
 	if len(fields) != 4 || fields[0] != handleVersion {
-		return quorum.Detached{}, invalid("resume", t.name, "the handle is malformed, or from a later release")
+		return quorum.Detached{}, invalidError("resume", t.name, "the handle is malformed, or from a later release")
 	}
 	holder, holderErr := base64.RawURLEncoding.DecodeString(fields[1])
 	millis, ttlErr := strconv.ParseInt(fields[2], 10, 64)
 	d := quorum.Detached{Holder: string(holder), TTL: time.Duration(millis) * time.Millisecond}
 	switch {
 	case holderErr != nil || ttlErr != nil || d.Holder == "" || d.TTL <= 0:
-		return quorum.Detached{}, invalid("resume", t.name, "the handle is malformed")
+		return quorum.Detached{}, invalidError("resume", t.name, "the handle is malformed")
 	case formatHandle(d, t.keys) != handle:
-		return quorum.Detached{}, invalid("resume", t.name, "the handle is for another name or key prefix, or is corrupted")
+		return quorum.Detached{}, invalidError("resume", t.name, "the handle is for another name or key prefix, or is corrupted")
 	}
 	return d, nil
 }

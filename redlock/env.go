@@ -18,10 +18,10 @@ import (
 func OpenEnv(opts ...ClientOption) (*Client, error) {
 	s := env.Settings{Prefix: defaultPrefix}
 	if err := s.Read(); err != nil {
-		return nil, invalid("open", "", "%v", err)
+		return nil, invalidError("open", "", "%v", err)
 	}
 	if len(s.URLs) == 0 {
-		return nil, invalid("open", "", "no masters: set %s to their URLs, separated by commas", env.Nodes)
+		return nil, invalidError("open", "", "no masters: set %s to their URLs, separated by commas", env.Nodes)
 	}
 	return openSettings(&s, opts...)
 }
@@ -29,7 +29,7 @@ func OpenEnv(opts ...ClientOption) (*Client, error) {
 // openSettings applies s, and then opts.
 func openSettings(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	said := []ClientOption{
-		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, ownLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
+		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, defaultLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
 	}
 	if s.RestartGuard != env.Auto {
 		said = append(said, WithRestartGuard(s.RestartGuard == env.On))

@@ -107,13 +107,13 @@ func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString("redlock: " + e.Op)
 	if e.Name != "" {
-		fmt.Fprintf(&b, " %q", brief(e.Name))
+		fmt.Fprintf(&b, " %q", abbreviate(e.Name))
 	}
-	return b.String() + ": " + e.why()
+	return b.String() + ": " + e.detail()
 }
 
-// brief shortens the joined names of a large group to the first few.
-func brief(name string) string {
+// abbreviate shortens the joined names of a large group to the first few.
+func abbreviate(name string) string {
 	const most = 200
 	if len(name) <= most {
 		return name
@@ -125,8 +125,8 @@ func brief(name string) string {
 	return fmt.Sprintf("%s and %d more", name[:end], strings.Count(name[end:], ","))
 }
 
-// why is the text of the error without the operation and the name.
-func (e *Error) why() string {
+// detail is the text of the error without the operation and the name.
+func (e *Error) detail() string {
 	var b strings.Builder
 	for i, cause := range e.causes {
 		if i > 0 {
@@ -168,27 +168,27 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// invalid returns an error that matches ErrInvalid.
-func invalid(op, name, format string, args ...any) *Error {
+// invalidError returns an error that matches ErrInvalid.
+func invalidError(op, name, format string, args ...any) *Error {
 	return &Error{Op: op, Name: name, causes: []error{ErrInvalid}, reason: fmt.Sprintf(format, args...)}
 }
 
-// unfit returns what is wrong with the lock. If it is the name, the error matches ErrInvalidName.
-func (t *target) unfit() error {
+// validationError returns what is wrong with the lock. If it is the name, the error matches ErrInvalidName.
+func (t *lockSpec) validationError() error {
 	e, ok := errors.AsType[*Error](t.err)
-	if !ok || !slices.ContainsFunc(t.names, t.isUnfit) {
+	if !ok || !slices.ContainsFunc(t.names, t.isInvalidName) {
 		return t.err
 	}
 	return &Error{Op: e.Op, Name: e.Name, causes: []error{ErrInvalidName}, reason: e.reason}
 }
 
-func (t *target) isUnfit(name string) bool {
+func (t *lockSpec) isInvalidName(name string) bool {
 	_, err := node.NewKeys(t.client.config.prefix, name)
 	return name == "" || len(name) > MaxNameLen || err != nil
 }
 
 // nodeVotes converts the votes of a lost round for the user.
-func (t *target) nodeVotes(votes []node.Vote) []NodeVote {
+func (t *lockSpec) nodeVotes(votes []node.Vote) []NodeVote {
 	public := make([]NodeVote, len(votes))
 	for i, v := range votes {
 		public[i] = t.nodeVote(i, v)
@@ -198,8 +198,8 @@ func (t *target) nodeVotes(votes []node.Vote) []NodeVote {
 
 // nodeVote converts the vote of master i for the user. It leaves out the holder's id, as whoever knows it can release
 // the lock.
-func (t *target) nodeVote(i int, v node.Vote) NodeVote {
-	public := NodeVote{Node: t.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: reason(v), Err: v.Err}
+func (t *lockSpec) nodeVote(i int, v node.Vote) NodeVote {
+	public := NodeVote{Node: t.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: refusalReason(v), Err: v.Err}
 	if len(t.names) > 1 && v.Verdict == node.Refused && v.NameIndex < len(t.names) {
 		public.Name = t.names[v.NameIndex]
 		public.Reason = fmt.Sprintf("%q is %s", public.Name, public.Reason)
@@ -207,8 +207,8 @@ func (t *target) nodeVote(i int, v node.Vote) NodeVote {
 	return public
 }
 
-// refused returns the names that the masters refused.
-func (t *target) refused(votes []node.Vote) string {
+// refusedNames returns the names that the masters refusedNames.
+func (t *lockSpec) refusedNames(votes []node.Vote) string {
 	if len(t.names) == 1 {
 		return "it"
 	}
@@ -218,11 +218,11 @@ func (t *target) refused(votes []node.Vote) string {
 			names = append(names, strconv.Quote(v.Name))
 		}
 	}
-	return brief(strings.Join(names, ", "))
+	return abbreviate(strings.Join(names, ", "))
 }
 
-// reason says why a master refused.
-func reason(v node.Vote) string {
+// refusalReason says why a master refused.
+func refusalReason(v node.Vote) string {
 	holder := cmp.Or(node.LabelOf(v.Holder), "somebody else")
 	if v.Shared {
 		holder += " and others"
@@ -247,8 +247,8 @@ func reason(v node.Vote) string {
 	}
 }
 
-// class returns ErrNoQuorum, ErrUndecided or ErrNotAcquired for an acquire that was lost.
-func class(res quorum.Result) error {
+// errorClass returns ErrNoQuorum, ErrUndecided or ErrNotAcquired for an acquire that was lost.
+func errorClass(res quorum.Result) error {
 	switch {
 	case res.Unreachable():
 		return ErrNoQuorum
@@ -262,9 +262,9 @@ func class(res quorum.Result) error {
 // isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead.
 func isTaken(err error) bool { return errors.Is(err, ErrNotAcquired) && !errors.Is(err, ErrUndecided) }
 
-// permanent reports whether trying again cannot help: so many masters gave a permanent error that there can be no
+// isPermanent reports whether trying again cannot help: so many masters gave a isPermanent error that there can be no
 // quorum.
-func permanent(res quorum.Result) bool {
+func isPermanent(res quorum.Result) bool {
 	count := 0
 	for _, v := range res.Votes {
 		if v.Permanent {

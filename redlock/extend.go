@@ -25,17 +25,17 @@ import (
 //   - ErrInvalid if ttl is below MinDuration or above MaxDuration.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) (err error) {
 	l = l.orNone()
-	tell := l.target.announce(ctx, "Extend", ttl)
+	tell := l.spec.beginCall(ctx, "Extend", ttl)
 	defer func() { tell(nil, err) }()
 	return l.extend(ctx, ttl)
 }
 
 // extend is Extend without the witness.
 func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
-	if problem := outside("Extend", ttl); problem != "" {
-		return invalid("extend", l.target.name, "%s", problem)
+	if problem := checkDuration("Extend", ttl); problem != "" {
+		return invalidError("extend", l.spec.name, "%s", problem)
 	}
-	l.client.config.warnLong(ttl)
+	l.client.config.warnIfLong(ttl)
 	ttl = ttl.Truncate(time.Millisecond)
 	var last *Error
 	for {
@@ -44,7 +44,7 @@ func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 			return err
 		}
 		errors.As(err, &last)
-		if !l.client.pause(ctx, retryPause(l.target.config.interval, l.Validity())) {
+		if !l.client.sleep(ctx, extendRetryDelay(l.spec.config.interval, l.Validity())) {
 			causes := []error{ErrClosed}
 			if !l.client.isClosed() {
 				causes = causesOf(ctx)
@@ -58,90 +58,90 @@ func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 
 // extendOnce asks the masters once. retry says whether another attempt may succeed.
 func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, err error) {
-	if err := l.begin(ctx, "extend"); err != nil {
+	if err := l.beginOp(ctx, "extend"); err != nil {
 		return false, err
 	}
-	x := l.ask(ttl)
+	x := l.sendExtension(ttl)
 	res := x.Wait(ctx)
 	if l.client.engine.Reconnect(res) && l.Validity() > 0 {
-		x = l.ask(ttl)
+		x = l.sendExtension(ttl)
 		res = x.Wait(ctx)
 	}
-	return l.conclude(ctx, x, res)
+	return l.finishExtension(ctx, x, res)
 }
 
-// ask asks the masters for an extension. The caller has the turn.
-func (l *Lease) ask(ttl time.Duration) *quorum.Extension {
-	l.shorten(ttl)
+// sendExtension asks the masters for an extension. The caller has the turn.
+func (l *Lease) sendExtension(ttl time.Duration) *quorum.Extension {
+	l.shortenDeadline(ttl)
 	return l.claim.Extend(ttl)
 }
 
-// conclude applies the result of an extension, tells the observers, and gives the turn back.
-func (l *Lease) conclude(ctx context.Context, x *quorum.Extension, res quorum.Result) (retry bool, err error) {
-	defer l.done()
-	defer func() { l.tellExtension(x, res, err) }()
-	l.count(res)
+// finishExtension applies the result of an extension, tells the observers, and gives the turn back.
+func (l *Lease) finishExtension(ctx context.Context, x *quorum.Extension, res quorum.Result) (retry bool, err error) {
+	defer l.endOp()
+	defer func() { l.emitExtension(x, res, err) }()
+	l.recordExtension(res)
 	if res.Won() {
-		l.prolong(res)
-		return false, l.check("extend")
+		l.applyExtension(res)
+		return false, l.checkHeld("extend")
 	}
-	return !res.Interrupted && !res.Refuted() && !permanent(res), l.failed(ctx, "extend", res)
+	return !res.Interrupted && !res.Refuted() && !isPermanent(res), l.handleFailedRound(ctx, "extend", res)
 }
 
-// tellExtension tells the observers how an extension has ended. If the lease is over, they know already.
-func (l *Lease) tellExtension(x *quorum.Extension, res quorum.Result, err error) {
+// emitExtension tells the observers how an extension has ended. If the lease is over, they know already.
+func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over != nil {
+	if l.endErr != nil {
 		return
 	}
-	left := max(0, l.rest())
-	l.tell(func(a Acquisition, now time.Time) Event {
-		return ExtendEvent{Acquisition: a, Time: now, Took: now.Sub(x.Began()), Left: left, Votes: l.target.answers(res), Err: err}
+	left := max(0, l.remaining())
+	l.emit(func(a Acquisition, now time.Time) Event {
+		return ExtendEvent{Acquisition: a, Time: now, Took: now.Sub(x.Began()), Left: left, Votes: l.spec.eventVotes(res), Err: err}
 	})
 	switch {
 	case err == nil:
 		l.renewal.atRisk = false
-	case l.renewal.auto && !l.renewal.atRisk && left < l.target.config.ttl/3:
+	case l.renewal.auto && !l.renewal.atRisk && left < l.spec.config.ttl/3:
 		l.renewal.atRisk = true
-		l.tell(func(a Acquisition, now time.Time) Event {
+		l.emit(func(a Acquisition, now time.Time) Event {
 			return RiskEvent{Acquisition: a, Time: now, Left: left, Err: err}
 		})
 	}
 }
 
-// count counts extensions that failed because too few masters answered. They may explain a later loss.
-func (l *Lease) count(res quorum.Result) {
+// recordExtension counts extensions that failed because too few masters answered. They may explain a later loss.
+func (l *Lease) recordExtension(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case res.Won():
-		l.renewal.vain, l.renewal.answers = 0, nil
+		l.renewal.failures, l.renewal.lastVotes = 0, nil
 	case !res.Interrupted && !res.Refuted():
-		l.renewal.vain++
-		l.renewal.answers = res.Votes
+		l.renewal.failures++
+		l.renewal.lastVotes = res.Votes
 	}
 }
 
-// expiry says why the lease's time has run out. Often nobody has answered its extensions. The caller holds mu.
-func (l *Lease) expiry() (votes []node.Vote, causes []error) {
+// expiryCauses says why the lease's time has run out. Often nobody has answered its extensions. The caller holds mu.
+func (l *Lease) expiryCauses() (votes []node.Vote, causes []error) {
 	why := "its time ran out"
-	if stood := l.client.agenda.stood(); stood >= time.Second {
+	if stood := l.client.scheduler.LastStall(); stood >= time.Second {
 		why += fmt.Sprintf(" while this process was paused for %v", stood.Round(time.Millisecond))
 	}
-	switch most := l.target.config.maxHold; {
-	case most > 0 && l.client.clock.Since(l.born) >= most:
+	switch most := l.spec.config.maxHold; {
+	case most > 0 && l.client.clock.Since(l.acquireStart) >= most:
 		return nil, []error{fmt.Errorf("%w: the maximum hold of %v was reached", ErrLeaseLost, most)}
-	case l.renewal.vain > 0:
-		return l.renewal.answers, []error{fmt.Errorf("%w: %s, and the last %d extensions had failed", ErrLeaseLost, why, l.renewal.vain), ErrNoQuorum}
+	case l.renewal.failures > 0:
+		return l.renewal.lastVotes, []error{fmt.Errorf("%w: %s, and the last %d extensions had failed", ErrLeaseLost, why, l.renewal.failures), ErrNoQuorum}
 	default:
 		return nil, []error{fmt.Errorf("%w: %s", ErrLeaseLost, why)}
 	}
 }
 
-// shorten moves the deadline to ttl from now if this is earlier. It comes before the request to the masters. So the
+// shortenDeadline moves the deadline to ttl from now if this is earlier. It comes before the request to the masters. So the
 // lease never lasts longer than the last request says, whatever happens to the answers.
-func (l *Lease) shorten(ttl time.Duration) {
+func (l *Lease) shortenDeadline(ttl time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if span := l.client.engine.MaxValidity(ttl); span < l.span-l.client.clock.Since(l.start) {
@@ -153,16 +153,16 @@ func (l *Lease) shorten(ttl time.Duration) {
 func (l *Lease) setDeadline(start drift.Instant, span time.Duration) {
 	l.start, l.span = start, span
 	if l.renewal.auto {
-		l.renewal.pause = min(l.renewal.pause, l.client.clock.Since(l.renewal.began)+span/3)
+		l.renewal.delay = min(l.renewal.delay, l.client.clock.Since(l.renewal.began)+span/3)
 	}
-	l.arm()
+	l.reschedule()
 }
 
-// prolong sets the deadline of a successful extension. If the old deadline has passed meanwhile, the lease stays over.
-func (l *Lease) prolong(res quorum.Result) {
+// applyExtension sets the deadline of a successful extension. If the old deadline has passed meanwhile, the lease stays over.
+func (l *Lease) applyExtension(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over == nil && l.rest() > 0 {
+	if l.endErr == nil && l.remaining() > 0 {
 		l.setDeadline(res.Start, res.Validity)
 	}
 }

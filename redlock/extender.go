@@ -12,167 +12,167 @@ import (
 )
 
 const (
-	// together is the maximum number of extensions that are under way. More would not fit into the masters' queues.
-	together = 2048
-	// glance is how long the extender waits for one extension before it looks at the others.
-	glance = time.Millisecond
-	// leastRetryPause prevents a hot loop if masters fail and the leases are short.
-	leastRetryPause = 2 * time.Millisecond
-	// looks is how often in each interval a lease checks whether a master needs a repair.
-	looks = 4
+	// maxInflightRenewals is the maximum number of extensions that are under way. More would not fit into the masters' queues.
+	maxInflightRenewals = 2048
+	// pollInterval is how long the extender waits for one extension before it looks at the others.
+	pollInterval = time.Millisecond
+	// minRetryDelay prevents a hot loop if masters fail and the leases are short.
+	minRetryDelay = 2 * time.Millisecond
+	// repairChecks is how often in each interval a lease checks whether a master needs a repair.
+	repairChecks = 4
 )
 
-// extender extends the leases of a client. The agenda puts leases that are due into its line. One goroutine takes all
+// renewer extends the leases of a client. The agenda puts leases that are due into its line. One goroutine takes all
 // of them and asks the masters, so their messages travel together. It ends each extension as soon as it is decided, so
 // no lease waits for another. The goroutine exists only while it has work.
-type extender struct {
+type renewer struct {
 	mu      sync.Mutex
-	line    []*Lease
-	working bool
+	queue   []*Lease
+	running bool
 }
 
-func (x *extender) add(l *Lease) {
+func (x *renewer) enqueue(l *Lease) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.line = append(x.line, l)
-	if !x.working {
-		x.working = true
-		go x.work()
+	x.queue = append(x.queue, l)
+	if !x.running {
+		x.running = true
+		go x.run()
 	}
 }
 
-func (x *extender) work() {
-	var under []dueExtension
-	for leases := x.next(0); len(leases)+len(under) > 0; leases = x.next(len(under)) {
+func (x *renewer) run() {
+	var under []renewalAttempt
+	for leases := x.dequeue(0); len(leases)+len(under) > 0; leases = x.dequeue(len(under)) {
 		for _, l := range leases {
-			under = append(under, l.beginDue())
+			under = append(under, l.beginRenewal())
 		}
 		now := time.Now()
-		under = slices.DeleteFunc(under, func(d dueExtension) bool { return d.end(now) })
+		under = slices.DeleteFunc(under, func(d renewalAttempt) bool { return d.tryFinish(now) })
 		if len(under) > 0 {
 			select {
-			case <-under[0].asked.Decided():
-			case <-time.After(glance):
+			case <-under[0].extension.Decided():
+			case <-time.After(pollInterval):
 			}
 		}
 	}
 }
 
-// next returns the leases in line, as many as there is room for. If there are none, and no extension is under way, the
+// dequeue returns the leases in line, as many as there is room for. If there are none, and no extension is under way, the
 // calling goroutine must end.
-func (x *extender) next(under int) []*Lease {
+func (x *renewer) dequeue(under int) []*Lease {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	n := min(len(x.line), together-under)
-	x.working = n+under > 0
-	leases := x.line[:n:n]
-	if x.line = x.line[n:]; len(x.line) == 0 {
-		x.line = nil // otherwise it would keep them in memory
+	n := min(len(x.queue), maxInflightRenewals-under)
+	x.running = n+under > 0
+	leases := x.queue[:n:n]
+	if x.queue = x.queue[n:]; len(x.queue) == 0 {
+		x.queue = nil // otherwise it would keep them in memory
 	}
 	return leases
 }
 
-// renewal is the state of a lease's automatic extension. The lease's mu guards it.
-type renewal struct {
-	auto    bool          // the lease extends itself
-	inLine  bool          // it is being extended, or waits for that
-	began   drift.Instant // when the last extension began or failed
-	pause   time.Duration // time from then until the next one
-	looks   int           // how many checks for repairs are left until then
-	vain    int           // how many extensions in a row got too few answers
-	answers []node.Vote   // the answers to the last of them
-	atRisk  bool          // the observers know that extensions fail
+// renewalState is the state of a lease's automatic extension. The lease's mu guards it.
+type renewalState struct {
+	auto       bool          // the lease extends itself
+	queued     bool          // it is being extended, or waits for that
+	began      drift.Instant // when the last extension began or failed
+	delay      time.Duration // time from then until the next one
+	checksLeft int           // how many checks for repairs are left until then
+	failures   int           // how many extensions in a row got too few answers
+	lastVotes  []node.Vote   // the answers to the last of them
+	atRisk     bool          // the observers know that extensions fail
 }
 
-// startExtending starts automatic extension. The caller holds mu.
-func (l *Lease) startExtending() {
+// startRenewing starts automatic extension. The caller holds mu.
+func (l *Lease) startRenewing() {
 	l.renewal.auto = true
-	l.renewal.begin(l.start, l.interval(2)) // not from now: slow masters or a fence check may have used most of the TTL
-	l.arm()
+	l.renewal.restart(l.start, l.jitteredInterval(2)) // not from now: slow masters or a fence check may have used most of the TTL
+	l.reschedule()
 }
 
-// begin starts the pause until the next extension. After 1/16, 1/8, 1/4 and 1/2 of it, the lease checks whether a master
+// restart starts the pause until the next extension. After 1/16, 1/8, 1/4 and 1/2 of it, the lease checks whether a master
 // needs a repair.
-func (r *renewal) begin(from drift.Instant, pause time.Duration) {
-	r.began, r.pause, r.looks = from, pause, looks
+func (r *renewalState) restart(from drift.Instant, pause time.Duration) {
+	r.began, r.delay, r.checksLeft = from, pause, repairChecks
 }
 
 // next is the time from the last extension to the next one, or to the next check for repairs.
-func (r *renewal) next() time.Duration { return r.pause >> r.looks }
+func (r *renewalState) next() time.Duration { return r.delay >> r.checksLeft }
 
-// interval is the time until the next extension. It is shorter than configured by a random time, up to one part-th of
-// the interval. So leases from the same moment are not extended all at once.
-func (l *Lease) interval(part time.Duration) time.Duration {
-	return l.target.config.interval - l.client.chance.Below(l.target.config.interval/part+1)
+// jitteredInterval is the time until the next extension. It is shorter than configured by a random time, up to one part-th of
+// the jitteredInterval. So leases from the same moment are not extended all at once.
+func (l *Lease) jitteredInterval(part time.Duration) time.Duration {
+	return l.spec.config.interval - l.client.rand.Below(l.spec.config.interval/part+1)
 }
 
-// dueExtension is an automatic extension that has begun.
-type dueExtension struct {
-	lease   *Lease
-	at      time.Time // when it began, by the time of timers
-	began   drift.Instant
-	regular bool              // a regular extension, not only a check for repairs
-	asked   *quorum.Extension // nil: the masters were not asked
-	failed  bool
+// renewalAttempt is an automatic extension that has begun.
+type renewalAttempt struct {
+	lease     *Lease
+	at        time.Time // when it began, by the time of timers
+	began     drift.Instant
+	regular   bool              // a regular extension, not only a check for repairs
+	extension *quorum.Extension // nil: the masters were not asked
+	failed    bool
 }
 
-// beginDue begins an automatic extension. If it is only time for a check, it extends the lease only if a master needs a
+// beginRenewal begins an automatic extension. If it is only time for a check, it extends the lease only if a master needs a
 // repair. So if somebody else had a master for a moment, the lease gets this master long before the regular extension.
-func (l *Lease) beginDue() dueExtension {
-	x := dueExtension{lease: l, at: time.Now(), began: l.client.clock.Now()}
+func (l *Lease) beginRenewal() renewalAttempt {
+	x := renewalAttempt{lease: l, at: time.Now(), began: l.client.clock.Now()}
 	l.mu.Lock()
-	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.pause
-	wanted := l.renewal.auto && l.rest() < l.target.config.ttl // not if it was stopped, or if Extend has made the lease longer
+	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.delay
+	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // not if it was stopped, or if Extend has made the lease longer
 	l.mu.Unlock()
 	if wanted && (x.regular || l.claim.NeedsRepair()) {
-		x.asked = l.askDue()
-		x.failed = x.asked == nil
+		x.extension = l.trySendRenewal()
+		x.failed = x.extension == nil
 	}
 	return x
 }
 
-// askDue asks the masters for an automatic extension. It returns nil if the lease is over, or if another operation is
+// trySendRenewal asks the masters for an automatic extension. It returns nil if the lease is over, or if another operation is
 // under way, as other leases must not wait for that.
-func (l *Lease) askDue() *quorum.Extension {
+func (l *Lease) trySendRenewal() *quorum.Extension {
 	select {
-	case l.turn <- struct{}{}:
+	case l.opSem <- struct{}{}:
 	default:
 		return nil
 	}
-	if l.enter("extend") != nil {
+	if l.admitOp("extend") != nil {
 		return nil
 	}
-	return l.ask(l.target.config.ttl)
+	return l.sendExtension(l.spec.config.ttl)
 }
 
-// end ends an extension if it is decided, and otherwise returns false. If it has failed, the next one comes sooner, and
+// tryFinish ends an extension if it is decided, and otherwise returns false. If it has failed, the next one comes sooner, and
 // so on until the deadline. Only the deadline or a refusal by the masters ends the lease.
-func (x dueExtension) end(now time.Time) bool {
+func (x renewalAttempt) tryFinish(now time.Time) bool {
 	l := x.lease
-	if x.asked != nil {
-		if !x.asked.Ready(now.Sub(x.at)) {
+	if x.extension != nil {
+		if !x.extension.Ready(now.Sub(x.at)) {
 			return false
 		}
 		ctx := context.Background()
-		_, err := l.conclude(ctx, x.asked, x.asked.Wait(ctx))
+		_, err := l.finishExtension(ctx, x.extension, x.extension.Wait(ctx))
 		x.failed = err != nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.renewal.inLine = false
+	l.renewal.queued = false
 	switch {
 	case x.failed:
-		l.renewal.began, l.renewal.pause, l.renewal.looks = l.client.clock.Now(), retryPause(l.target.config.interval, l.rest()), 0
+		l.renewal.began, l.renewal.delay, l.renewal.checksLeft = l.client.clock.Now(), extendRetryDelay(l.spec.config.interval, l.remaining()), 0
 	case x.regular:
-		l.renewal.begin(x.began, l.interval(10))
+		l.renewal.restart(x.began, l.jitteredInterval(10))
 	default:
-		l.renewal.looks--
+		l.renewal.checksLeft--
 	}
-	l.arm()
+	l.reschedule()
 	return true
 }
 
-// retryPause is the pause after a failed extension. rest is what is left of the lease.
-func retryPause(interval, rest time.Duration) time.Duration {
-	return max(leastRetryPause, min(interval, rest/8))
+// extendRetryDelay is the pause after a failed extension. rest is what is left of the lease.
+func extendRetryDelay(interval, rest time.Duration) time.Duration {
+	return max(minRetryDelay, min(interval, rest/8))
 }

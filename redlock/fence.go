@@ -24,9 +24,9 @@ func WithFence(g fencing.Guard) Option {
 	return lockOption(func(c *lockConfig) { c.fence = g })
 }
 
-// showToken shows the token of a new lease to the guard, if there is one. The time that this takes counts. If it
+// fenceClaim shows the token of a new lease to the guard, if there is one. The time that this takes counts. If it
 // returns an error, it has rolled the claim back.
-func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
+func (t *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
 	if t.config.fence == nil {
 		return nil
 	}
@@ -46,22 +46,22 @@ func (t *target) showToken(ctx context.Context, claim *quorum.Claim, res *quorum
 	defer func() {
 		close(checked)
 		if <-aborted {
-			err = t.fail(nil, ErrClosed)
+			err = t.acquireError(nil, ErrClosed)
 		} else if err != nil {
 			claim.ReleaseAsync(0)
 		}
 	}()
 	if err := t.checkFence(within, fencing.Token(claim.Token())); err != nil {
-		return t.fail(nil, ErrNotFenced, &fenceError{err, t})
+		return t.acquireError(nil, ErrNotFenced, &fenceError{err, t})
 	}
 	if res.Remaining = res.Validity - t.client.clock.Since(res.Start); res.Remaining <= 0 {
-		return t.fail(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
+		return t.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
 	}
 	return nil
 }
 
 // checkFence checks token under every name of the lock.
-func (t *target) checkFence(ctx context.Context, token fencing.Token) error {
+func (t *lockSpec) checkFence(ctx context.Context, token fencing.Token) error {
 	// An interface would also match guards that embed a SQLGuard, and bypass their own Check.
 	if g, ok := t.config.fence.(*fencing.SQLGuard); ok && len(t.names) > 1 {
 		return g.CheckAll(ctx, t.names, token)
@@ -76,8 +76,8 @@ func (t *target) checkFence(ctx context.Context, token fencing.Token) error {
 
 // fenceError is the error of a guard. It carries the lock so that Lead, which has only a Locker, can reach the logger.
 type fenceError struct {
-	err    error
-	target *target
+	err  error
+	spec *lockSpec
 }
 
 func (e *fenceError) Error() string { return e.err.Error() }
@@ -85,6 +85,6 @@ func (e *fenceError) Error() string { return e.err.Error() }
 func (e *fenceError) Unwrap() error { return e.err }
 
 func (e *fenceError) logRetry() {
-	e.target.client.journal.write(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
-		slog.String("name", brief(e.target.name)), slog.Any("error", e.err))
+	e.spec.client.log.Log(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
+		slog.String("name", abbreviate(e.spec.name)), slog.Any("error", e.err))
 }

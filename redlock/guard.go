@@ -8,9 +8,9 @@ import (
 	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
-// leastGuarded is the number of masters from which the restart guard is on by default. With fewer, one master that does
+// minGuardedNodes is the number of masters from which the restart guard is on by default. With fewer, one master that does
 // not vote would be an outage.
-const leastGuarded = 3
+const minGuardedNodes = 3
 
 const guardOffMessage = "redlock: the restart guard is off, because "
 
@@ -36,7 +36,7 @@ func WithRestartGuard(on bool) ClientOption {
 // at that time. The log warns of such locks, once.
 func WithMaxTTL(d time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) {
-		c.refuseOutside("WithMaxTTL", d)
+		c.rejectOutOfRange("WithMaxTTL", d)
 		c.maxTTL = d
 	})
 }
@@ -46,7 +46,7 @@ func (c *clientConfig) isGuarded(nodes int) bool {
 	if c.guarded != nil {
 		return *c.guarded
 	}
-	return nodes >= leastGuarded
+	return nodes >= minGuardedNodes
 }
 
 // completeGuard fills in the default of WithMaxTTL. It returns what is wrong with the settings, or "".
@@ -70,29 +70,29 @@ func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 	switch {
 	case !c.isGuarded(nodes):
 	case slotted:
-		c.log().Warn(guardOffMessage + redisnode.ErrSlots.Error())
+		c.currentLogger().Warn(guardOffMessage + redisnode.ErrSlots.Error())
 	default:
 		maxTTL = c.maxTTL + lag
 	}
 	c.guard = node.NewRestartGuard(c.prefix, maxTTL)
 }
 
-// warnLong warns, once, if a lock lasts too long for the restart guard.
-func (c *clientConfig) warnLong(lasts time.Duration) {
+// warnIfLong warns, once, if a lock lasts too long for the restart guard.
+func (c *clientConfig) warnIfLong(lasts time.Duration) {
 	if c.guardActive() && lasts > c.maxTTL {
-		c.long.Do(func() {
-			go c.log().Warn("redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice",
+		c.warnedLong.Do(func() {
+			go c.currentLogger().Warn("redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice",
 				slog.Duration("lasts", lasts), slog.Duration("maxTTL", c.maxTTL))
 		})
 	}
 }
 
 // guardActive reports whether the restart guard is on, and no master has turned out to check hash slots.
-func (c *clientConfig) guardActive() bool { return c.guard.Enabled() && !c.fleet.FoundSlots() }
+func (c *clientConfig) guardActive() bool { return c.guard.Enabled() && !c.servers.FoundSlots() }
 
 // warnUnguarded warns, once for each reason, that the restart guard cannot work.
 func (c *clientConfig) warnUnguarded(n *redisnode.Node, reason error) {
-	if _, logged := c.unguarded.LoadOrStore(reason, true); !logged {
-		go c.log().Warn(guardOffMessage+reason.Error(), slog.String("node", n.String()))
+	if _, logged := c.warnedUnguarded.LoadOrStore(reason, true); !logged {
+		go c.currentLogger().Warn(guardOffMessage+reason.Error(), slog.String("node", n.String()))
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// quiet is the minimum time between two log lines that a master has failed.
-	quiet = time.Minute
+	// logInterval is the minimum time between two log lines that a master has failed.
+	logInterval = time.Minute
 	// manyFailures in a row get a second log line.
 	manyFailures = 10
 )
@@ -24,168 +24,168 @@ type health struct {
 	client *Client
 
 	mu      sync.Mutex
-	masters []condition
-	outage  illness // so many masters are ill or silent that there is no quorum
+	masters []nodeState
+	outage  failureStreak // so many masters are ill or silent that there is no quorum
 }
 
-// condition is what is known of one master.
-type condition struct {
-	ill    illness   // it gives no usable answers
-	silent illness   // it answers, but does not vote for a while
-	back   time.Time // since when it answers again; zero: it does not, or has never failed
-	met    time.Time // since when nobody has told it how long it must be silent
+// nodeState is what is known of one master.
+type nodeState struct {
+	failing         failureStreak // it gives no usable answers
+	quarantined     failureStreak // it answers, but does not vote for a while
+	reachableSince  time.Time     // since when it answers again; zero: it does not, or has never failed
+	unresolvedSince time.Time     // since when nobody has told it how long it must be silent
 }
 
 func newHealth(c *Client, masters int) *health {
-	return &health{client: c, masters: make([]condition, masters)}
+	return &health{client: c, masters: make([]nodeState, masters)}
 }
 
-// illness is a series of failures. If one begins soon after the last, neither its beginning nor its end is logged,
+// failureStreak is a series of failures. If one begins soon after the last, neither its beginning nor its end is logged,
 // unless it lasts.
-type illness struct {
-	lasts atomic.Bool // changed only under the mutex of health
+type failureStreak struct {
+	active atomic.Bool // changed only under the mutex of health
 
-	began    time.Time
-	failures int
-	err      error     // the last
-	told     bool      // it was logged
-	spoke    time.Time // when a beginning was last logged
+	began      time.Time
+	failures   int
+	err        error     // the last
+	logged     bool      // it was logged
+	lastLogged time.Time // when a beginning was last logged
 }
 
-// isNews reports whether the answer of master i says something about its health. While the master is well, this costs
+// isRelevant reports whether the answer of master i says something about its health. While the master is well, this costs
 // next to nothing.
-func (h *health) isNews(i int, v node.Vote) bool {
-	if m := &h.masters[i]; v.Err == nil && !m.ill.lasts.Load() && !m.silent.lasts.Load() {
+func (h *health) isRelevant(i int, v node.Vote) bool {
+	if m := &h.masters[i]; v.Err == nil && !m.failing.active.Load() && !m.quarantined.active.Load() {
 		return false
 	}
 	return v.Restart == nil && !errors.Is(v.Err, node.ErrQueueFull) && !h.client.isClosed()
 }
 
-// hear is called for every answer of a master, to an operation of kind k.
-func (h *health) hear(i int, k node.Kind, v node.Vote) {
-	if !h.isNews(i, v) {
+// Observe is called for every answer of a master, to an operation of kind k.
+func (h *health) Observe(i int, k node.Kind, v node.Vote) {
+	if !h.isRelevant(i, v) {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := &h.masters[i]
-	if answers := v.Err == nil || v.Reason == node.Quarantined; answers != m.answers() {
-		h.turn(i, answers, v.Err)
+	if answers := v.Err == nil || v.Reason == node.Quarantined; answers != m.reachable() {
+		h.setReachable(i, answers, v.Err)
 	}
 	switch {
 	case v.Err != nil && v.Reason != node.Quarantined:
-		if m.ill.count(v.Err) || m.ill.told && m.ill.failures == manyFailures {
-			h.write(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.ill.failures))
+		if m.failing.record(v.Err) || m.failing.logged && m.failing.failures == manyFailures {
+			h.logNode(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.failing.failures))
 		}
-	case v.Err != nil && (!v.Unresolved || m.isLate()):
-		if m.met = (time.Time{}); m.silent.count(v.Err) {
-			h.write(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
+	case v.Err != nil && (!v.Unresolved || m.resolutionOverdue()):
+		if m.unresolvedSince = (time.Time{}); m.quarantined.record(v.Err) {
+			h.logNode(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
 		}
-	case v.Err == nil && (k == node.Acquire || !h.mayBeSilent(m)): // other answers say nothing about its vote
-		h.recover(i)
+	case v.Err == nil && (k == node.Acquire || !h.mayBeQuarantined(m)): // other answers say nothing about its vote
+		h.markVoting(i)
 	}
-	h.look()
+	h.updateQuorum()
 }
 
-// turn notes that master i answers again, or that it no longer does.
-func (h *health) turn(i int, answers bool, err error) {
+// setReachable notes that master i answers again, or that it no longer does.
+func (h *health) setReachable(i int, answers bool, err error) {
 	m, now := &h.masters[i], time.Now()
 	e := NodeEvent{Node: h.name(i), Time: now, Err: err}
-	m.back = time.Time{}
+	m.reachableSince = time.Time{}
 	if answers {
-		m.back = now
-		e.Up, e.Err, e.Down, e.Failures = true, nil, now.Sub(m.ill.began), m.ill.failures
+		m.reachableSince = now
+		e.Up, e.Err, e.Down, e.Failures = true, nil, now.Sub(m.failing.began), m.failing.failures
 	}
-	h.client.tell(context.Background(), func() Event { return e })
+	h.client.emit(context.Background(), func() Event { return e })
 }
 
-// recover notes that master i votes.
-func (h *health) recover(i int) {
+// markVoting notes that master i votes.
+func (h *health) markVoting(i int) {
 	m := &h.masters[i]
-	m.back = time.Time{}
-	n, wasIll, wasSilent := &m.ill, m.ill.end(), m.silent.end()
+	m.reachableSince = time.Time{}
+	n, wasIll, wasSilent := &m.failing, m.failing.end(), m.quarantined.end()
 	if !wasIll {
-		n = &m.silent
+		n = &m.quarantined
 	}
 	if wasIll || wasSilent {
-		h.write(i, slog.LevelInfo, "redlock: a master votes again", slog.Duration("after", time.Since(n.began)), slog.Int("failures", n.failures))
+		h.logNode(i, slog.LevelInfo, "redlock: a master votes again", slog.Duration("after", time.Since(n.began)), slog.Int("failures", n.failures))
 	}
 }
 
-// write logs something about master i.
-func (h *health) write(i int, level slog.Level, message string, attrs ...slog.Attr) {
-	h.client.journal.write(level, message, append([]slog.Attr{slog.String("node", h.name(i))}, attrs...)...)
+// logNode logs something about master i.
+func (h *health) logNode(i int, level slog.Level, message string, attrs ...slog.Attr) {
+	h.client.log.Log(level, message, append([]slog.Attr{slog.String("node", h.name(i))}, attrs...)...)
 }
 
 func (h *health) name(i int) string { return h.client.engine.Nodes()[i].String() }
 
-// answers reports whether the master gave a usable answer when it was last asked.
-func (m *condition) answers() bool { return !m.ill.lasts.Load() || !m.back.IsZero() }
+// reachable reports whether the master gave a usable answer when it was last asked.
+func (m *nodeState) reachable() bool { return !m.failing.active.Load() || !m.reachableSince.IsZero() }
 
-// isLate reports whether the master still does not know how long it must be silent. It normally learns this within a
+// resolutionOverdue reports whether the master still does not know how long it must be silent. It normally learns this within a
 // moment.
-func (m *condition) isLate() bool {
-	if m.met.IsZero() {
-		m.met = time.Now()
+func (m *nodeState) resolutionOverdue() bool {
+	if m.unresolvedSince.IsZero() {
+		m.unresolvedSince = time.Now()
 	}
-	return time.Since(m.met) > 2*time.Second
+	return time.Since(m.unresolvedSince) > 2*time.Second
 }
 
-// mayBeSilent reports whether a master may have restarted so recently that it does not vote yet.
-func (h *health) mayBeSilent(m *condition) bool {
-	since := m.back
-	if m.silent.lasts.Load() && m.silent.began.After(since) {
-		since = m.silent.began
+// mayBeQuarantined reports whether a master may have restarted so recently that it does not vote yet.
+func (h *health) mayBeQuarantined(m *nodeState) bool {
+	since := m.reachableSince
+	if m.quarantined.active.Load() && m.quarantined.began.After(since) {
+		since = m.quarantined.began
 	}
 	return h.client.config.guardActive() && time.Since(since) < h.client.config.maxTTL
 }
 
-// isIll reports whether master i gives no usable answers.
-func (h *health) isIll(i int) bool { return h.masters[i].ill.lasts.Load() }
+// Failing reports whether master i gives no usable answers.
+func (h *health) Failing(i int) bool { return h.masters[i].failing.active.Load() }
 
-// look logs when there is no quorum any more, with the reason of each master, and when there is one again. The caller
+// updateQuorum logs when there is no quorum any more, with the reason of each master, and when there is one again. The caller
 // holds mu.
-func (h *health) look() {
+func (h *health) updateQuorum() {
 	var missing []any
 	for i := range h.masters {
 		m := &h.masters[i]
-		n := &m.ill
-		if m.silent.lasts.Load() && m.answers() {
-			n = &m.silent
+		n := &m.failing
+		if m.quarantined.active.Load() && m.reachable() {
+			n = &m.quarantined
 		}
-		if n.lasts.Load() {
+		if n.active.Load() {
 			missing = append(missing, slog.Any(h.name(i), n.err))
 		}
 	}
 	up := len(missing) <= len(h.masters)-quorum.Size(len(h.masters))
-	if up != h.outage.lasts.Load() {
+	if up != h.outage.active.Load() {
 		return // nothing has changed
 	}
-	h.client.tell(context.Background(), func() Event { return QuorumEvent{Time: time.Now(), Up: up} })
+	h.client.emit(context.Background(), func() Event { return QuorumEvent{Time: time.Now(), Up: up} })
 	if up {
 		if h.outage.end() {
-			h.client.journal.write(slog.LevelInfo, "redlock: there is a quorum again", slog.Duration("after", time.Since(h.outage.began)))
+			h.client.log.Log(slog.LevelInfo, "redlock: there is a quorum again", slog.Duration("after", time.Since(h.outage.began)))
 		}
-	} else if h.outage.count(nil) {
-		h.client.journal.write(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote", slog.Group("answers", missing...))
+	} else if h.outage.record(nil) {
+		h.client.log.Log(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote", slog.Group("answers", missing...))
 	}
 }
 
-// count adds a failure. It reports whether to log that the illness has begun.
-func (n *illness) count(err error) (tell bool) {
+// record adds a failure. It reports whether to log that the illness has begun.
+func (n *failureStreak) record(err error) (tell bool) {
 	now := time.Now()
-	if !n.lasts.Load() {
-		n.lasts.Store(true)
-		n.began, n.failures, n.told = now, 0, false
+	if !n.active.Load() {
+		n.active.Store(true)
+		n.began, n.failures, n.logged = now, 0, false
 	}
 	n.failures++
 	n.err = err
-	if n.told || now.Sub(n.spoke) < quiet {
+	if n.logged || now.Sub(n.lastLogged) < logInterval {
 		return false
 	}
-	n.told, n.spoke = true, now
+	n.logged, n.lastLogged = true, now
 	return true
 }
 
 // end ends the illness, if there is one. It reports whether to log this.
-func (n *illness) end() (tell bool) { return n.lasts.Swap(false) && n.told }
+func (n *failureStreak) end() (tell bool) { return n.active.Swap(false) && n.logged }

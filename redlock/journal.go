@@ -11,18 +11,18 @@ type journal struct{ lines mailbox[slog.Record] }
 
 func newJournal(log func() *slog.Logger) *journal {
 	return &journal{lines: mailbox[slog.Record]{
-		handle: func(line slog.Record) {
+		Handle: func(line slog.Record) {
 			logger := log()
 			if logger.Enabled(context.Background(), line.Level) { // here, as this may block too
 				_ = logger.Handler().Handle(context.Background(), line)
 			}
 		},
-		failed: func(any) {}, // nobody can be told
+		OnPanic: func(any) {}, // nobody can be told
 	}}
 }
 
-func (j *journal) write(level slog.Level, message string, attrs ...slog.Attr) {
+func (j *journal) Log(level slog.Level, message string, attrs ...slog.Attr) {
 	line := slog.NewRecord(time.Now(), level, message, 0)
 	line.AddAttrs(attrs...)
-	j.lines.put(line)
+	j.lines.Put(line)
 }

@@ -25,7 +25,7 @@ import (
 // again. That includes the limits of WithWait, WithMaxHold and WithRetry, and an outage of the WithFence storage, which
 // it logs.
 func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
-	if err := missing("lead", l, fn == nil); err != nil {
+	if err := validateArgs("lead", l, fn == nil); err != nil {
 		return err
 	}
 	retry := waitq.Backoff(RetryPolicy{}.withDefaults())
@@ -40,7 +40,7 @@ func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) err
 			return nil // so the error of Do can only be about this lock
 		})
 		if ended || !shouldLeadAgain(ctx, ran, err) {
-			return outcome(returned, err)
+			return combineErrors(returned, err)
 		}
 		if e, ok := errors.AsType[*fenceError](err); ok && !logged {
 			e.logRetry()

@@ -22,60 +22,60 @@ import (
 // You can use a nil *Lease, which you get from FromContext outside of Do, and a zero Lease. Both behave like a lease
 // that is lost. The token is 0, which every fencing guard refuses, and all errors match ErrLeaseLost and ErrInvalid.
 type Lease struct {
-	id       int64 // of its acquisition
-	target   *target
-	client   *Client
-	holder   string // as the masters know it, with its label
-	claim    *quorum.Claim
-	born     drift.Instant // when the successful attempt began
-	took     time.Duration // how long that attempt took
-	position int           // place in line when it began to wait; 0: it did not wait
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
+	id           int64 // of its acquisition
+	spec         *lockSpec
+	client       *Client
+	holder       string // as the masters know it, with its label
+	claim        *quorum.Claim
+	acquireStart drift.Instant // when the successful attempt began
+	acquireTook  time.Duration // how long that attempt took
+	position     int           // place in line when it began to wait; 0: it did not wait
+	ctx          context.Context
+	cancel       context.CancelCauseFunc
 
-	turn chan struct{} // full while an operation is under way
+	opSem chan struct{} // full while an operation is under way
 
-	mu      sync.Mutex
-	start   drift.Instant // when the round began from which the deadline counts
-	span    time.Duration // from start to the deadline
-	renewal renewal
-	over    *Error        // why the lease has ended; nil while it is held
-	working chan struct{} // closed when the function in Do has returned; nil if there is none
-	ended   time.Time     // when it ended
+	mu       sync.Mutex
+	start    drift.Instant // when the round began from which the deadline counts
+	span     time.Duration // from start to the deadline
+	renewal  renewalState
+	endErr   *Error        // why the lease has ended; nil while it is held
+	workDone chan struct{} // closed when the function in Do has returned; nil if there is none
+	endedAt  time.Time     // when it ended
 
 	// These belong to the agenda, and its mutex guards them.
 	due   time.Time
 	place int
 }
 
-func newLease(c *call, holder string, claim *quorum.Claim, res quorum.Result) *Lease {
-	t := c.target
+func newLease(c *acquireCall, holder string, claim *quorum.Claim, res quorum.Result) *Lease {
+	t := c.spec
 	l := &Lease{
-		id:     c.id,
-		target: t,
-		client: t.client,
-		holder: holder,
-		claim:  claim,
-		born:   res.Start,
-		took:   res.Validity - res.Remaining,
-		turn:   make(chan struct{}, 1),
-		start:  res.Start,
-		span:   res.Validity,
+		id:           c.id,
+		spec:         t,
+		client:       t.client,
+		holder:       holder,
+		claim:        claim,
+		acquireStart: res.Start,
+		acquireTook:  res.Validity - res.Remaining,
+		opSem:        make(chan struct{}, 1),
+		start:        res.Start,
+		span:         res.Validity,
 	}
 	scope := newScope(c.ctx, l)
 	scope.Context = context.WithoutCancel(c.ctx)
 	l.ctx, l.cancel = context.WithCancelCause(scope)
 	if t.config.autoExtend != nil && *t.config.autoExtend {
-		l.startExtending()
+		l.startRenewing()
 	}
 	return l
 }
 
 // Name returns the name that is locked. For a group it returns the sorted names, joined by commas.
-func (l *Lease) Name() string { return l.orNone().target.name }
+func (l *Lease) Name() string { return l.orNone().spec.name }
 
 // Names returns the names that are locked, one by one.
-func (l *Lease) Names() []string { return slices.Clone(l.orNone().target.names) }
+func (l *Lease) Names() []string { return slices.Clone(l.orNone().spec.names) }
 
 // Holder returns the id by which the masters know this lease. It is a UUID, and new for every lease. Whoever knows it
 // can release the lock, so keep it out of your logs.
@@ -90,7 +90,7 @@ func (l *Lease) Position() int { return l.orNone().position }
 // you can give every holder a resource of its own, such as one of four databases. For other locks it is -1.
 func (l *Lease) Permit() int {
 	l = l.orNone()
-	if l.target.primitive != node.Semaphore {
+	if l.spec.primitive != node.Semaphore {
 		return -1
 	}
 	return l.claim.Slot()
@@ -107,10 +107,10 @@ func (l *Lease) Until() time.Time {
 	l = l.orNone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch until, last := l.start.Wall.Add(l.span), l.born.Wall.Add(l.target.config.maxHold); {
-	case l.over != nil:
-		return l.ended
-	case l.target.config.maxHold > 0 && last.Before(until):
+	switch until, last := l.start.Wall.Add(l.span), l.acquireStart.Wall.Add(l.spec.config.maxHold); {
+	case l.endErr != nil:
+		return l.endedAt
+	case l.spec.config.maxHold > 0 && last.Before(until):
 		return last
 	default:
 		return until
@@ -123,10 +123,10 @@ func (l *Lease) Validity() time.Duration {
 	l = l.orNone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over != nil {
+	if l.endErr != nil {
 		return 0
 	}
-	return max(0, l.rest())
+	return max(0, l.remaining())
 }
 
 // Context returns a context that ends when the lease is over. This works without the network. Its cause matches
@@ -143,7 +143,7 @@ var noLease = func() *Lease {
 	over.reason = "there is no lease: you get one from Acquire and TryAcquire, or inside of Do from FromContext; for tests see testing/fakelock"
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(over)
-	return &Lease{target: &target{}, client: &Client{config: &clientConfig{}}, claim: &quorum.Claim{}, turn: make(chan struct{}, 1), ctx: ctx, over: over}
+	return &Lease{spec: &lockSpec{}, client: &Client{config: &clientConfig{}}, claim: &quorum.Claim{}, opSem: make(chan struct{}, 1), ctx: ctx, endErr: over}
 }()
 
 // orNone returns l, or noLease if l is nil or zero. Every exported method calls it first.
@@ -159,7 +159,7 @@ func (l *Lease) AutoExtending() bool {
 	l = l.orNone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.renewal.auto && l.over == nil
+	return l.renewal.auto && l.endErr == nil
 }
 
 // StopAutoExtend ends automatic extension, so the lease ends when its time has run out. An extension that has already
@@ -170,7 +170,7 @@ func (l *Lease) StopAutoExtend() {
 	defer l.mu.Unlock()
 	if l.renewal.auto {
 		l.renewal.auto = false
-		l.arm()
+		l.reschedule()
 	}
 }
 
@@ -183,58 +183,58 @@ func (l *Lease) StopAutoExtend() {
 //   - the error of ctx if that ends first.
 func (l *Lease) Verify(ctx context.Context) (err error) {
 	l = l.orNone()
-	tell := l.target.announce(ctx, "Verify", l.target.config.ttl)
+	tell := l.spec.beginCall(ctx, "Verify", l.spec.config.ttl)
 	defer func() { tell(nil, err) }()
-	if err := l.begin(ctx, "verify"); err != nil {
+	if err := l.beginOp(ctx, "verify"); err != nil {
 		return err
 	}
-	defer l.done()
+	defer l.endOp()
 	res := l.claim.Verify(ctx)
 	if l.client.engine.Reconnect(res) {
 		res = l.claim.Verify(ctx)
 	}
 	if res.Won() {
-		return l.check("verify")
+		return l.checkHeld("verify")
 	}
-	return l.failed(ctx, "verify", res)
+	return l.handleFailedRound(ctx, "verify", res)
 }
 
-// begin waits for the lease's turn, and begins an operation if the lease is not over.
-func (l *Lease) begin(ctx context.Context, op string) error {
+// beginOp waits for the lease's turn, and begins an operation if the lease is not over.
+func (l *Lease) beginOp(ctx context.Context, op string) error {
 	if ctx.Err() != nil { // select would choose at random
-		return &Error{Op: op, Name: l.target.name, causes: causesOf(ctx)}
+		return &Error{Op: op, Name: l.spec.name, causes: causesOf(ctx)}
 	}
 	select {
-	case l.turn <- struct{}{}:
+	case l.opSem <- struct{}{}:
 	case <-ctx.Done():
-		return &Error{Op: op, Name: l.target.name, causes: causesOf(ctx)}
+		return &Error{Op: op, Name: l.spec.name, causes: causesOf(ctx)}
 	}
-	return l.enter(op)
+	return l.admitOp(op)
 }
 
-// enter begins an operation that has the turn. If the lease is over, it gives the turn back.
-func (l *Lease) enter(op string) error {
-	err := l.check(op)
+// admitOp begins an operation that has the turn. If the lease is over, it gives the turn back.
+func (l *Lease) admitOp(op string) error {
+	err := l.checkHeld(op)
 	if err == nil && !l.client.engine.BeginOp() {
-		err = &Error{Op: op, Name: l.target.name, causes: []error{ErrClosed}}
+		err = &Error{Op: op, Name: l.spec.name, causes: []error{ErrClosed}}
 	}
 	if err != nil {
-		<-l.turn
+		<-l.opSem
 	}
 	return err
 }
 
-// done ends an operation, and gives the turn back.
-func (l *Lease) done() {
-	<-l.turn
+// endOp ends an operation, and gives the turn back.
+func (l *Lease) endOp() {
+	<-l.opSem
 	l.client.engine.EndOp()
 }
 
-// rest is the time until the deadline. The caller holds mu.
-func (l *Lease) rest() time.Duration {
+// remaining is the time until the deadline. The caller holds mu.
+func (l *Lease) remaining() time.Duration {
 	rest := l.span - l.client.clock.Since(l.start)
-	if l.target.config.maxHold > 0 {
-		rest = min(rest, l.target.config.maxHold-l.client.clock.Since(l.born))
+	if l.spec.config.maxHold > 0 {
+		rest = min(rest, l.spec.config.maxHold-l.client.clock.Since(l.acquireStart))
 	}
 	return rest
 }
@@ -242,48 +242,48 @@ func (l *Lease) rest() time.Duration {
 // firstDue is the time until a new lease needs attention for the first time.
 func (l *Lease) firstDue() time.Duration {
 	due := l.span
-	if l.target.config.maxHold > 0 {
-		due = min(due, l.target.config.maxHold-l.client.clock.Since(l.born))
+	if l.spec.config.maxHold > 0 {
+		due = min(due, l.spec.config.maxHold-l.client.clock.Since(l.acquireStart))
 	}
 	if l.renewal.auto {
-		due = min(due, l.renewal.next()-l.took)
+		due = min(due, l.renewal.next()-l.acquireTook)
 	}
 	return due
 }
 
-// arm tells the agenda when the lease needs attention next. The caller holds mu.
-func (l *Lease) arm() {
-	if l.over != nil {
+// reschedule tells the agenda when the lease needs attention next. The caller holds mu.
+func (l *Lease) reschedule() {
+	if l.endErr != nil {
 		return
 	}
-	next := l.rest()
-	if l.renewal.auto && !l.renewal.inLine {
+	next := l.remaining()
+	if l.renewal.auto && !l.renewal.queued {
 		next = min(next, l.renewal.next()-l.client.clock.Since(l.renewal.began))
 	}
-	l.client.agenda.move(l, time.Now().Add(next))
+	l.client.scheduler.Move(l, time.Now().Add(next))
 }
 
-// tick ends the lease if its deadline has passed, and starts an extension if one is due. It does not wait for the
+// onDue ends the lease if its deadline has passed, and starts an extension if one is due. It does not wait for the
 // network.
-func (l *Lease) tick() {
+func (l *Lease) onDue() {
 	l.mu.Lock()
-	if l.over != nil {
+	if l.endErr != nil {
 		l.mu.Unlock()
 		return
 	}
-	if l.rest() <= 0 {
-		votes, causes := l.expiry()
+	if l.remaining() <= 0 {
+		votes, causes := l.expiryCauses()
 		l.mu.Unlock()
-		l.lose(votes, causes...)
+		l.markLost(votes, causes...)
 		return
 	}
-	due := l.renewal.auto && !l.renewal.inLine && l.client.clock.Since(l.renewal.began) >= l.renewal.next()
+	due := l.renewal.auto && !l.renewal.queued && l.client.clock.Since(l.renewal.began) >= l.renewal.next()
 	if due {
-		l.renewal.inLine = true
+		l.renewal.queued = true
 	}
-	l.arm()
+	l.reschedule()
 	l.mu.Unlock()
 	if due {
-		l.client.extender.add(l)
+		l.client.renewer.enqueue(l)
 	}
 }

@@ -49,9 +49,9 @@ func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 	l := &listing{client: c, pattern: namePattern(cmp.Or(pattern, "*"))}
 	switch {
 	case c == nil || c.config == nil:
-		return nil, invalid("list", pattern, "the client was not made by Open or New")
+		return nil, invalidError("list", pattern, "the client was not made by Open or New")
 	case !l.pattern.isValid():
-		return nil, invalid("list", pattern, `malformed pattern: write \[ for a literal [, and \\ for a backslash`)
+		return nil, invalidError("list", pattern, `malformed pattern: write \[ for a literal [, and \\ for a backslash`)
 	}
 	refs, err := l.scan(ctx)
 	if err != nil {
@@ -145,10 +145,10 @@ func (l *listing) inspect(ctx context.Context, surveyor *quorum.Broadcaster, ref
 		return nil, l.newError(ErrClosed)
 	}
 	defer l.client.engine.EndOp()
-	var targets []*target
+	var targets []*lockSpec
 	var ops []*node.Op
 	for _, ref := range refs {
-		if t, ok := l.newTarget(ref); ok {
+		if t, ok := l.newSpec(ref); ok {
 			targets, ops = append(targets, t), append(ops, t.inspectOp())
 		}
 	}
@@ -162,10 +162,10 @@ func (l *listing) inspect(ctx context.Context, surveyor *quorum.Broadcaster, ref
 	return locks, l.interrupted(ctx)
 }
 
-// newTarget returns a target for inspection only, or false if the name is invalid. It ignores the client's lock options,
+// newSpec returns a target for inspection only, or false if the name is invalid. It ignores the client's lock options,
 // some of which are invalid for some kinds.
-func (l *listing) newTarget(ref node.LockRef) (*target, bool) {
-	t := &target{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
+func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
+	t := &lockSpec{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
 	if ref.Primitive == node.Semaphore {
 		t.permits = MaxPermits
 	}
@@ -180,7 +180,7 @@ func (l *listing) recordOutage(votes []node.Vote) {
 	}
 	if l.outage == nil && !quorum.HasMajority(answered) {
 		err := l.newError(ErrNoQuorum)
-		err.Votes = (&target{client: l.client}).nodeVotes(votes)
+		err.Votes = (&lockSpec{client: l.client}).nodeVotes(votes)
 		l.outage = err
 	}
 }

@@ -35,21 +35,21 @@ type Locker interface {
 // alone. Then the error matches ErrLeaseLost and what fn returned, but not context.Canceled: code that ignores
 // cancellations must not miss the loss. If l or fn is nil, the error matches ErrInvalid.
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
-	if err := missing("do", l, fn == nil); err != nil {
+	if err := validateArgs("do", l, fn == nil); err != nil {
 		return err
 	}
 	lease, err := l.Acquire(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = run(ctx, lease, fn)
+	_, err = runUnderLease(ctx, lease, fn)
 	return err
 }
 
 // DoValue is Do for a function that returns a value. You get the value of fn even if there is an error. If that matches
 // ErrLeaseLost, the value may be out of date, as fn may not have been alone. If fn did not run, you get the zero value.
 func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) (T, error)) (value T, err error) {
-	if err := missing("do", l, fn == nil); err != nil {
+	if err := validateArgs("do", l, fn == nil); err != nil {
 		return value, err
 	}
 	err = Do(ctx, l, func(ctx context.Context) (err error) {
@@ -63,13 +63,13 @@ func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) 
 // waiter ahead. If anything else keeps it from getting the lock, such as [ErrNoQuorum] or [ErrUndecided], it returns
 // false and the error. If ran is true, fn has run, and err is what Do would return.
 func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (ran bool, err error) {
-	if err := missing("do", l, fn == nil); err != nil {
+	if err := validateArgs("do", l, fn == nil); err != nil {
 		return false, err
 	}
 	lease, err := l.TryAcquire(ctx)
 	switch {
 	case err == nil:
-		return run(ctx, lease, fn)
+		return runUnderLease(ctx, lease, fn)
 	case isTaken(err) && !isAny(err, ErrClosed, context.Canceled, context.DeadlineExceeded):
 		return false, nil
 	default:
@@ -77,13 +77,13 @@ func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (r
 	}
 }
 
-// missing returns an error if there is no lock or no function.
-func missing(op string, l Locker, noFunction bool) error {
+// validateArgs returns an error if there is no lock or no function.
+func validateArgs(op string, l Locker, noFunction bool) error {
 	switch v := reflect.ValueOf(l); {
 	case !v.IsValid(), v.Kind() == reflect.Pointer && v.IsNil(): // such as a *Mutex that was never set
-		return invalid(op, "", "the lock is nil: pass one, such as client.Mutex(name)")
+		return invalidError(op, "", "the lock is nil: pass one, such as client.Mutex(name)")
 	case noFunction:
-		return invalid(op, "", "the function is nil")
+		return invalidError(op, "", "the function is nil")
 	}
 	return nil
 }
@@ -92,13 +92,13 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
-// run runs fn under the lease, and then releases the lock. If the lease is already over, it does not run fn.
-func run(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) (ran bool, err error) {
+// runUnderLease runs fn under the lease, and then releases the lock. If the lease is already over, it does not runUnderLease fn.
+func runUnderLease(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) (ran bool, err error) {
 	lease = lease.orNone() // the Locker may not be ours, and return nil
 	scope := newScope(ctx, lease)
 	scope.goroutine = goroutineID()
 	within, stop := context.WithCancelCause(scope)
-	returned, err := lease.work(stop)
+	returned, err := lease.beginWork(stop)
 	if err != nil {
 		stop(nil)
 		return false, err
@@ -106,13 +106,13 @@ func run(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) 
 	defer returned()
 	defer func() { // also if fn panics
 		stop(nil) // goroutines that fn has left running end before somebody else gets the lock
-		err = outcome(err, lease.Release(ctx))
+		err = combineErrors(err, lease.Release(ctx))
 	}()
 	return true, fn(within)
 }
 
-// outcome combines the errors of a function and of the release after it.
-func outcome(returned, released error) error {
+// combineErrors combines the errors of a function and of the release after it.
+func combineErrors(returned, released error) error {
 	switch {
 	case released == nil, errors.Is(released, ErrReleased): // the function has released the lock itself
 		return returned

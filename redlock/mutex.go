@@ -11,13 +11,13 @@ import (
 //
 // Every Acquire returns a lease of its own. A mutex is not re-entrant: if you acquire it twice, the second call waits
 // for the first lease to end.
-type Mutex struct{ target target }
+type Mutex struct{ spec lockSpec }
 
 // Mutex returns the lock called name, which is any 1 to 512 bytes. It does no I/O. If the name or an option is not
 // acceptable, the first call of the mutex returns an error that matches ErrInvalid.
 func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 	m := new(Mutex)
-	m.target.set(c, node.Mutex, []string{name}, opts)
+	m.spec.init(c, node.Mutex, []string{name}, opts)
 	return m
 }
 
@@ -32,7 +32,7 @@ func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 // ctx, ErrWaitExpired, ErrAttemptsExhausted or ErrClosed. It also tells what the last attempt met: ErrNotAcquired if
 // somebody else held the lock, or ErrNoQuorum if too few masters answered. ErrInvalid, ErrWouldDeadlock and
 // ErrNotFenced are returned without further attempts.
-func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.acquire(ctx) }
+func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acquire(ctx) }
 
 // TryAcquire acquires the lock if it is free, and does not wait for a holder. If several callers try at once and a
 // quorum is healthy, one of them gets it.
@@ -43,7 +43,7 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.target.a
 //
 // The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well
 // if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters answered.
-func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.target.try(ctx) }
+func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.tryAcquire(ctx) }
 
 // Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder id, a greater fencing
 // token, and the full TTL and other options of m. Resume does not wait. No other caller has held the lock in between,
@@ -56,13 +56,13 @@ func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.targe
 // The error matches [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or
 // the error of ctx you may retry, but the handle is spent if the failed call reached a majority of the masters.
 func (m *Mutex) Resume(ctx context.Context, handle string) (*Lease, error) {
-	return m.target.resume(ctx, handle)
+	return m.spec.resume(ctx, handle)
 }
 
 // Inspect tells who holds the lock on each master, and how many wait for it. It changes nothing. It is for people: see
 // [Status]. If fewer than a majority of the masters answer, you get both their answers and an error that matches
 // ErrNoQuorum.
-func (m *Mutex) Inspect(ctx context.Context) (*Status, error) { return m.target.inspect(ctx) }
+func (m *Mutex) Inspect(ctx context.Context) (*Status, error) { return m.spec.inspect(ctx) }
 
 // ForceRelease takes the lock away from its holder, on all masters. The next in line gets it at once. This also works
 // if the holder has died or uses another library, and for what is left of a minimum hold. holder is the [Holder.ID]
@@ -74,5 +74,5 @@ func (m *Mutex) Inspect(ctx context.Context) (*Status, error) { return m.target.
 // It returns nil if the holder is gone from a majority of the masters. The error matches ErrReleased if no master knew
 // the holder, and ErrNoQuorum if too few masters answered.
 func (m *Mutex) ForceRelease(ctx context.Context, holder string) error {
-	return m.target.forceRelease(ctx, holder)
+	return m.spec.forceRelease(ctx, holder)
 }

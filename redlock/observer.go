@@ -143,61 +143,61 @@ func (c *Client) ObserveWith(keep func(ctx context.Context) context.Context, o O
 		return func() {}
 	}
 	var detached atomic.Bool
-	m := &member{keep: keep, mailbox: mailbox[told]{
-		handle: func(t told) {
+	m := &subscriber{keep: keep, mailbox: mailbox[envelope]{
+		Handle: func(t envelope) {
 			if !detached.Load() {
 				o(t.ctx, t.event)
 			}
 		},
-		failed: func(p any) {
-			c.journal.write(slog.LevelError, "redlock: an observer panicked", slog.String("panic", fmt.Sprint(p)))
+		OnPanic: func(p any) {
+			c.log.Log(slog.LevelError, "redlock: an observer panicked", slog.String("panic", fmt.Sprint(p)))
 		},
 	}}
-	c.audience.add(m)
+	c.observers.add(m)
 	return func() {
-		c.audience.remove(m)
-		ctx, cancel := context.WithTimeout(context.Background(), parting)
+		c.observers.remove(m)
+		ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 		defer cancel()
-		m.flush(ctx)
+		m.Flush(ctx)
 		detached.Store(true)
 	}
 }
 
-// audience has the observers of a client.
-type audience struct {
-	mu      sync.RWMutex
-	members []*member
+// observerSet has the observers of a client.
+type observerSet struct {
+	mu          sync.RWMutex
+	subscribers []*subscriber
 }
 
-// member is an observer with the events that it has not got yet.
-type member struct {
-	mailbox[told]
-	keep func(ctx context.Context) context.Context // nil: there is none
-	late sync.Once
+// subscriber is an observer with the events that it has not got yet.
+type subscriber struct {
+	mailbox[envelope]
+	keep       func(ctx context.Context) context.Context // nil: there is none
+	warnedSlow sync.Once
 }
 
-type told struct {
+type envelope struct {
 	ctx   context.Context
 	event Event
 }
 
-func (a *audience) add(m *member) {
+func (a *observerSet) add(m *subscriber) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.members = append(a.members, m)
+	a.subscribers = append(a.subscribers, m)
 }
 
-func (a *audience) remove(m *member) {
+func (a *observerSet) remove(m *subscriber) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.members = slices.DeleteFunc(a.members, func(other *member) bool { return other == m })
+	a.subscribers = slices.DeleteFunc(a.subscribers, func(other *subscriber) bool { return other == m })
 }
 
-// keep returns the caller's context with the values that observers need after the call has returned.
-func (a *audience) keep(ctx context.Context) context.Context {
+// captureValues returns the caller's context with the values that observers need after the call has returned.
+func (a *observerSet) captureValues(ctx context.Context) context.Context {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	for _, m := range a.members {
+	for _, m := range a.subscribers {
 		if m.keep != nil {
 			ctx = m.keep(ctx) //nolint:fatcontext // it grows once for each observer
 		}
@@ -206,28 +206,28 @@ func (a *audience) keep(ctx context.Context) context.Context {
 }
 
 // flush waits until the observers have got all events, or ctx ends.
-func (a *audience) flush(ctx context.Context) {
+func (a *observerSet) flush(ctx context.Context) {
 	a.mu.RLock()
-	members := slices.Clone(a.members)
+	members := slices.Clone(a.subscribers)
 	a.mu.RUnlock()
 	for _, m := range members {
-		m.flush(ctx)
+		m.Flush(ctx)
 	}
 }
 
-// tell passes an event to every observer. It does not wait for them, so the caller may hold locks. event is called only
+// emit passes an event to every observer. It does not wait for them, so the caller may hold locks. event is called only
 // if there are observers.
-func (c *Client) tell(ctx context.Context, event func() Event) {
-	c.audience.mu.RLock()
-	defer c.audience.mu.RUnlock()
-	if len(c.audience.members) == 0 {
+func (c *Client) emit(ctx context.Context, event func() Event) {
+	c.observers.mu.RLock()
+	defer c.observers.mu.RUnlock()
+	if len(c.observers.subscribers) == 0 {
 		return
 	}
-	news := told{context.WithoutCancel(ctx), event()}
-	for _, m := range c.audience.members {
-		if !m.put(news) {
-			m.late.Do(func() {
-				c.journal.write(slog.LevelError, "redlock: an observer is too slow and misses events; logged once", slog.Int("behind", mailboxSize))
+	news := envelope{context.WithoutCancel(ctx), event()}
+	for _, m := range c.observers.subscribers {
+		if !m.Put(news) {
+			m.warnedSlow.Do(func() {
+				c.log.Log(slog.LevelError, "redlock: an observer is too slow and misses events; logged once", slog.Int("behind", mailboxSize))
 			})
 		}
 	}

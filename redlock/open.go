@@ -40,11 +40,11 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 	if err != nil {
 		return nil, err
 	}
-	specs := make([]spec, len(nodes))
+	specs := make([]nodeSpec, len(nodes))
 	for i, c := range nodes {
-		s, problem := specOf(c)
+		s, problem := nodeSpecOf(c)
 		if problem != "" {
-			return nil, invalid("new", "", "master %d: %s", i+1, problem)
+			return nil, invalidError("new", "", "master %d: %s", i+1, problem)
 		}
 		specs[i] = s
 	}
@@ -79,11 +79,11 @@ func open(s *env.Settings, opts []ClientOption) (*Client, error) {
 	}
 	masters, err := s.Masters()
 	if err != nil {
-		return nil, invalid("open", "", "%v", err)
+		return nil, invalidError("open", "", "%v", err)
 	}
-	specs := make([]spec, len(masters))
+	specs := make([]nodeSpec, len(masters))
 	for i, m := range masters {
-		specs[i] = spec{Master: m, addresses: m.Addresses()}
+		specs[i] = nodeSpec{Master: m, addresses: m.Addresses()}
 	}
 	c, err := connect("open", config, specs)
 	if err != nil {
@@ -93,88 +93,88 @@ func open(s *env.Settings, opts []ClientOption) (*Client, error) {
 	return c, nil
 }
 
-// spec is a master that has no connection yet.
-type spec struct {
+// nodeSpec is a master that has no connection yet.
+type nodeSpec struct {
 	env.Master                       // zero: client is used as it is
 	client     redis.UniversalClient // the user's; nil for a URL
 	addresses  []string              // as far as they are known
 }
 
-// isWatched reports whether a Sentinel tells where the master is.
-func (s spec) isWatched() bool {
+// usesSentinel reports whether a Sentinel tells where the master is.
+func (s nodeSpec) usesSentinel() bool {
 	return s.Sentinel != nil || s.Server != nil && s.Server.Addr == redisnode.FailoverAddr
 }
 
 // isSlotted reports whether the master is or may be a cluster.
-func (s spec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
+func (s nodeSpec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
 
-// specOf returns the spec for a user's client, or says why it cannot be used.
-func specOf(c redis.UniversalClient) (s spec, problem string) {
+// nodeSpecOf returns the spec for a user's client, or says why it cannot be used.
+func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 	if v := reflect.ValueOf(c); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
-		return spec{}, "the client is nil"
+		return nodeSpec{}, "the client is nil"
 	}
 	switch c := c.(type) {
 	case *redis.Client:
-		s = spec{Master: env.Master{Server: c.Options()}, client: c}
-		if !s.isWatched() {
+		s = nodeSpec{Master: env.Master{Server: c.Options()}, client: c}
+		if !s.usesSentinel() {
 			s.addresses = s.Addresses()
 		}
 		return s, ""
 	case *redis.Ring:
-		return spec{}, "a *redis.Ring spreads keys over several servers; pass a *redis.Client for each master"
+		return nodeSpec{}, "a *redis.Ring spreads keys over several servers; pass a *redis.Client for each master"
 	default:
-		return spec{client: c}, ""
+		return nodeSpec{client: c}, ""
 	}
 }
 
 // connect checks that all masters are different, and makes the client.
-func connect(op string, config *clientConfig, specs []spec) (*Client, error) {
+func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error) {
 	if len(specs) == 0 {
-		return nil, invalid(op, "", "no masters; pass 3 or 5")
+		return nil, invalidError(op, "", "no masters; pass 3 or 5")
 	}
 	for i, a := range specs {
 		for j, b := range specs[:i] {
 			shared := slices.IndexFunc(a.addresses, func(addr string) bool { return slices.Contains(b.addresses, addr) })
 			switch {
-			case a.client != nil && same(a.client, b.client):
-				return nil, invalid(op, "", "masters %d and %d are the same client; pass one client for each master", j+1, i+1)
+			case a.client != nil && sameClient(a.client, b.client):
+				return nil, invalidError(op, "", "masters %d and %d are the same client; pass one client for each master", j+1, i+1)
 			case shared >= 0:
-				return nil, invalid(op, "", "masters %d and %d have the same address %s; pass each master once", j+1, i+1, a.addresses[shared])
+				return nil, invalidError(op, "", "masters %d and %d have the same address %s; pass each master once", j+1, i+1, a.addresses[shared])
 			}
 		}
 	}
-	slotted := slices.ContainsFunc(specs, spec.isSlotted)
+	slotted := slices.ContainsFunc(specs, nodeSpec.isSlotted)
 	var lag time.Duration
-	if slices.ContainsFunc(specs, spec.isWatched) {
+	if slices.ContainsFunc(specs, nodeSpec.usesSentinel) {
 		lag = redisnode.FailoverLag + config.timeout()
 	}
 	config.setGuard(len(specs), slotted, lag)
-	config.fleet = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
+	config.servers = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
 	nodes := make([]node.Node, len(specs))
 	for i, s := range specs {
-		nodes[i] = s.open(i, &config.fleet, config.timeout())
+		nodes[i] = s.open(i, &config.servers, config.timeout())
 	}
 	return newClient(config, nodes, drift.System{}, slotted), nil
 }
 
-func (s spec) open(i int, fleet *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
+func (s nodeSpec) open(i int, fleet *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
 	switch {
 	case s.Sentinel != nil || s.Cluster != nil:
 		client := s.NewClient(timeout)
-		viaClient, _ := specOf(client)
+		viaClient, _ := nodeSpecOf(client)
 		n := viaClient.open(i, fleet, timeout)
 		n.Own(client)
 		return n
 	case s.isSlotted():
 		return fleet.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
-	case s.isWatched():
+	case s.usesSentinel():
 		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
 	default:
 		return fleet.Open(s.Server.Addr, s.Server, timeout)
 	}
 }
 
-// same reports whether both are the same client. If their type cannot be compared, they are not.
-func same(a, b redis.UniversalClient) bool {
+// sameClient reports whether both are the sameClient client. If their type cannot be compared, they are not.
+func sameClient(a, b redis.UniversalClient) bool {
 	return reflect.ValueOf(a).Comparable() && any(a) == any(b)
 }

@@ -60,21 +60,21 @@ type Option interface {
 }
 
 type clientConfig struct {
-	rand        drift.Rand
-	lock        lockConfig
-	prefix      string
-	driftFactor float64
-	nodeTimeout time.Duration            // 0: depends on the TTL
-	guarded     *bool                    // from WithRestartGuard; nil: on if there are enough masters
-	guard       *node.RestartGuard       // from setGuard
-	fleet       redisnode.ServerRegistry // from connect
-	unguarded   sync.Map                 // the reasons that warnUnguarded has logged
-	long        sync.Once                // for warnLong
-	maxTTL      time.Duration            // 0: the guard is off
-	label       string
-	logger      *slog.Logger // nil: slog.Default()
-	observers   []Observer
-	witness     witnessFunc // nil: none
+	rand            drift.Rand
+	lock            lockConfig
+	prefix          string
+	driftFactor     float64
+	nodeTimeout     time.Duration            // 0: depends on the TTL
+	guarded         *bool                    // from WithRestartGuard; nil: on if there are enough masters
+	guard           *node.RestartGuard       // from setGuard
+	servers         redisnode.ServerRegistry // from connect
+	warnedUnguarded sync.Map                 // the reasons that warnUnguarded has logged
+	warnedLong      sync.Once                // for warnLong
+	maxTTL          time.Duration            // 0: the guard is off
+	label           string
+	logger          *slog.Logger // nil: slog.Default()
+	observers       []Observer
+	callHook        callHook // nil: none
 	problem
 }
 
@@ -89,7 +89,7 @@ type lockConfig struct {
 	fair       bool
 	fenceIdle  time.Duration // 0: for ever
 	fence      fencing.Guard // nil: none
-	limit      time.Duration // of one round; from complete
+	timeout    time.Duration // of one round; from complete
 	problem
 }
 
@@ -102,16 +102,16 @@ type clientOption func(c *clientConfig)
 
 func (o clientOption) applyClient(c *clientConfig) { o(c) }
 
-// duration returns an option for one duration of a lock.
-func duration(option string, d time.Duration, field func(c *lockConfig) *time.Duration) Option {
+// durationOption returns an option for one durationOption of a lock.
+func durationOption(option string, d time.Duration, field func(c *lockConfig) *time.Duration) Option {
 	return lockOption(func(c *lockConfig) {
-		c.refuseOutside(option, d)
+		c.rejectOutOfRange(option, d)
 		*field(c) = d
 	})
 }
 
-// outside says why a duration is not acceptable, or returns "".
-func outside(option string, d time.Duration) string {
+// checkDuration says why a duration is not acceptable, or returns "".
+func checkDuration(option string, d time.Duration) string {
 	switch {
 	case d < MinDuration:
 		return fmt.Sprintf("%s(%v) is too short, the minimum is %v (a number without a unit means nanoseconds)", option, d, MinDuration)
@@ -124,35 +124,35 @@ func outside(option string, d time.Duration) string {
 // problem is the first mistake in some settings, or "".
 type problem string
 
-func (p *problem) refuse(text string) {
+func (p *problem) reject(text string) {
 	if *p == "" {
 		*p = problem(text)
 	}
 }
 
-// refuseOutside refuses a duration that is not acceptable. 0 is, as it stands for the default.
-func (p *problem) refuseOutside(option string, d time.Duration) {
+// rejectOutOfRange refuses a duration that is not acceptable. 0 is, as it stands for the default.
+func (p *problem) rejectOutOfRange(option string, d time.Duration) {
 	if d != 0 {
-		p.refuse(outside(option, d))
+		p.reject(checkDuration(option, d))
 	}
 }
 
 // WithTTL sets how long a lock stays taken if nobody extends it. So this is how long others wait after its holder has
 // died. Default 10 s, at least 10 ms, in whole milliseconds.
 func WithTTL(d time.Duration) Option {
-	return duration("WithTTL", cmp.Or(d, defaultTTL), func(c *lockConfig) *time.Duration { return &c.ttl })
+	return durationOption("WithTTL", cmp.Or(d, defaultTTL), func(c *lockConfig) *time.Duration { return &c.ttl })
 }
 
 // WithWait limits how long Acquire waits. After that the error matches ErrWaitExpired, and also ErrNotAcquired or
 // ErrNoQuorum. Default, also for 0: Acquire waits until its context ends.
 func WithWait(d time.Duration) Option {
-	return duration("WithWait", d, func(c *lockConfig) *time.Duration { return &c.wait })
+	return durationOption("WithWait", d, func(c *lockConfig) *time.Duration { return &c.wait })
 }
 
 // WithRetry sets how often and when Acquire tries again.
 func WithRetry(p RetryPolicy) Option {
 	return lockOption(func(c *lockConfig) {
-		c.refuse(p.problem())
+		c.reject(p.problem())
 		c.retry = p
 	})
 }
@@ -169,13 +169,13 @@ func WithAutoExtend(on bool) Option {
 // The actual time varies, so that leases from the same moment are not extended all at once. The first extension comes
 // after 50 to 100 % of the interval, later ones after 90 to 100 %. If an extension fails, the next one comes sooner.
 func WithExtendInterval(d time.Duration) Option {
-	return duration("WithExtendInterval", d, func(c *lockConfig) *time.Duration { return &c.interval })
+	return durationOption("WithExtendInterval", d, func(c *lockConfig) *time.Duration { return &c.interval })
 }
 
 // WithMaxHold ends a lease after d, even if it was extended. Its context ends with a cause that matches ErrLeaseLost,
 // and the lock is free. So a holder that is stuck cannot block others for longer. Default, also for 0: no limit.
 func WithMaxHold(d time.Duration) Option {
-	return duration("WithMaxHold", d, func(c *lockConfig) *time.Duration { return &c.maxHold })
+	return durationOption("WithMaxHold", d, func(c *lockConfig) *time.Duration { return &c.maxHold })
 }
 
 // WithMinHold keeps the lock taken for at least d after you acquired it, even if you release or lose it earlier. Nobody
@@ -186,7 +186,7 @@ func WithMaxHold(d time.Duration) Option {
 // If the holder dies, or Shutdown runs out of time, the lock is free after its TTL. d must not be longer than
 // WithMaxHold, and should not be longer than WithMaxTTL. Only mutexes and groups can have a minimum.
 func WithMinHold(d time.Duration) Option {
-	return duration("WithMinHold", d, func(c *lockConfig) *time.Duration { return &c.minHold })
+	return durationOption("WithMinHold", d, func(c *lockConfig) *time.Duration { return &c.minHold })
 }
 
 // WithFair sets whether a mutex or group is granted strictly in the order in which callers began to wait. All clients
@@ -203,7 +203,7 @@ func WithFair(on bool) Option {
 // Default 7 days. After that, new tokens are still greater as long as the clocks of clients and masters differ by less
 // than d.
 func WithFenceIdleTTL(d time.Duration) Option {
-	return duration("WithFenceIdleTTL", d, func(c *lockConfig) *time.Duration { return &c.fenceIdle })
+	return durationOption("WithFenceIdleTTL", d, func(c *lockConfig) *time.Duration { return &c.fenceIdle })
 }
 
 // WithKeyPrefix sets what the keys on the masters begin with. The key of a lock is PREFIX:NAME. If the prefix is "", it
@@ -218,7 +218,7 @@ func WithKeyPrefix(prefix string) ClientOption {
 func WithDriftFactor(f float64) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		if math.IsNaN(f) || f < 0 || f >= 0.5 {
-			c.refuse(fmt.Sprintf("WithDriftFactor(%v) must be 0 or more and below 0.5; 0.01 means 1 %% of the TTL", f))
+			c.reject(fmt.Sprintf("WithDriftFactor(%v) must be 0 or more and below 0.5; 0.01 means 1 %% of the TTL", f))
 		}
 		c.driftFactor = cmp.Or(f, defaultDriftFactor)
 	})
@@ -231,7 +231,7 @@ func WithDriftFactor(f float64) ClientOption {
 // the extend interval (WithExtendInterval) must together be shorter than the TTL.
 func WithNodeTimeout(d time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) {
-		c.refuseOutside("WithNodeTimeout", d)
+		c.rejectOutOfRange("WithNodeTimeout", d)
 		c.nodeTimeout = d
 	})
 }
@@ -243,16 +243,16 @@ func WithLabel(label string) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		switch {
 		case len(label) > maxLabelLen:
-			c.refuse(fmt.Sprintf("WithLabel: the label has %d bytes, the maximum is %d", len(label), maxLabelLen))
+			c.reject(fmt.Sprintf("WithLabel: the label has %d bytes, the maximum is %d", len(label), maxLabelLen))
 		case strings.ContainsFunc(label, unicode.IsControl) || !utf8.ValidString(label):
-			c.refuse(fmt.Sprintf("WithLabel(%q): the label must be text without control characters", label))
+			c.reject(fmt.Sprintf("WithLabel(%q): the label must be text without control characters", label))
 		}
 		c.label = label
 	})
 }
 
-// ownLabel is the default label.
-func ownLabel() string {
+// defaultLabel is the default label.
+func defaultLabel() string {
 	pid := "pid " + strconv.Itoa(os.Getpid())
 	host, err := os.Hostname()
 	if err != nil || len(host) > maxLabelLen-len(pid)-len(" ()") {
@@ -276,8 +276,8 @@ func WithLogger(l *slog.Logger) ClientOption {
 	return clientOption(func(c *clientConfig) { c.logger = l })
 }
 
-// log returns the current logger.
-func (c *clientConfig) log() *slog.Logger { return cmp.Or(c.logger, slog.Default()) }
+// currentLogger returns the current logger.
+func (c *clientConfig) currentLogger() *slog.Logger { return cmp.Or(c.logger, slog.Default()) }
 
 // newClientConfig applies opts to the defaults, and checks whether the result fits together and to the number of
 // masters.
@@ -286,18 +286,18 @@ func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, 
 		lock:        lockConfig{ttl: defaultTTL, fenceIdle: defaultFenceIdle},
 		prefix:      defaultPrefix,
 		driftFactor: defaultDriftFactor,
-		label:       ownLabel(),
+		label:       defaultLabel(),
 	}
 	for _, o := range opts {
 		if o != nil {
 			o.applyClient(c)
 		}
 	}
-	c.refuse(c.completeGuard(nodes))
+	c.reject(c.completeGuard(nodes))
 	check := c.lock
-	c.refuse(check.complete(c))
+	c.reject(check.complete(c))
 	if c.problem != "" {
-		return nil, invalid(op, "", "%s", c.problem)
+		return nil, invalidError(op, "", "%s", c.problem)
 	}
 	return c, nil
 }
@@ -313,9 +313,9 @@ func (c *clientConfig) timeout() time.Duration {
 // complete fills in what depends on other settings. It returns what is wrong with them, or "".
 func (c *lockConfig) complete(client *clientConfig) string {
 	c.retry = c.retry.withDefaults()
-	c.limit = client.timeout()
+	c.timeout = client.timeout()
 	if client.nodeTimeout == 0 {
-		c.limit = min(c.limit, c.ttl/3)
+		c.timeout = min(c.timeout, c.ttl/3)
 	}
 	c.ttl = c.ttl.Truncate(time.Millisecond) // as Redis gets it; the validity must not be longer
 	interval := c.interval
@@ -330,10 +330,10 @@ func (c *lockConfig) complete(client *clientConfig) string {
 		return fmt.Sprintf("a minimum hold of %v is longer than the maximum hold of %v", c.minHold, c.maxHold)
 	case interval >= c.ttl:
 		return fmt.Sprintf("an extend interval of %v is too long for a TTL of %v", interval, c.ttl)
-	case c.limit >= lasts:
-		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v", c.limit, c.ttl, lasts)
-	case interval+c.limit >= lasts:
-		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, of which you can use %v", interval, c.limit, c.ttl, lasts)
+	case c.timeout >= lasts:
+		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v", c.timeout, c.ttl, lasts)
+	case interval+c.timeout >= lasts:
+		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, of which you can use %v", interval, c.timeout, c.ttl, lasts)
 	}
 	c.interval = interval
 	return ""

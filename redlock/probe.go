@@ -43,7 +43,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
 	switch {
 	case c.config == nil:
-		return nil, invalid("health", "", "the client was not made by Open or New")
+		return nil, invalidError("health", "", "the client was not made by Open or New")
 	case ctx.Err() != nil:
 		return nil, fail(causesOf(ctx)...)
 	case !c.engine.BeginOp():
@@ -65,13 +65,13 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 			c.engine.ResolveQuarantine() // as the next acquire would do
 		}
 	}
-	if guard == c.config.guard && (areNew(first) || slices.ContainsFunc(first, isOverdue)) {
+	if guard == c.config.guard && (allNew(first) || slices.ContainsFunc(first, isOverdue)) {
 		c.engine.AwaitQuarantine(ctx, c.config.timeout())
 	}
 	began := time.Now()
 	votes, took := c.engine.Broadcast(ctx, op, c.config.timeout())
 	all, voting := make([]NodeHealth, len(votes)), make([]bool, len(votes))
-	fresh := areNew(votes)
+	fresh := allNew(votes)
 	for i, v := range votes {
 		all[i] = healthOf(v, began, took[i])
 		if guard == c.config.guard && isOverdue(v) {
@@ -118,8 +118,8 @@ func (h *NodeHealth) vote() NodeVote {
 	return v
 }
 
-// areNew reports whether all masters are new, as in a first deployment.
-func areNew(votes []node.Vote) bool {
+// allNew reports whether all masters are new, as in a first deployment.
+func allNew(votes []node.Vote) bool {
 	return !slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Server == nil || !v.Server.Record.IsNew() })
 }
 

@@ -24,30 +24,30 @@ import (
 // that first. A client runs 512 releases at a time, and more have to wait.
 func (l *Lease) Release(ctx context.Context) (err error) {
 	l = l.orNone()
-	tell := l.target.announce(ctx, "Release", l.target.config.ttl)
+	tell := l.spec.beginCall(ctx, "Release", l.spec.config.ttl)
 	defer func() { tell(nil, err) }()
 	ctx = context.WithoutCancel(ctx)
-	if err := l.begin(ctx, "release"); err != nil {
+	if err := l.beginOp(ctx, "release"); err != nil {
 		return err
 	}
-	defer l.done()
+	defer l.endOp()
 	if !l.end(nil, ErrReleased) {
-		return l.overError("release")
+		return l.endedError("release")
 	}
-	err = l.free(ctx)
+	err = l.releaseClaim(ctx)
 	if errors.Is(err, ErrNoQuorum) && l.client.isClosed() {
 		l.client.pending.recordFailure(err)
 	}
 	return err
 }
 
-// free asks the masters to free the lock of a lease that has just ended.
-func (l *Lease) free(ctx context.Context) error {
+// releaseClaim asks the masters to releaseClaim the lock of a lease that has just ended.
+func (l *Lease) releaseClaim(ctx context.Context) error {
 	began := time.Now()
-	res := l.claim.Release(ctx, l.restOfMinimum())
+	res := l.claim.Release(ctx, l.remainingMinHold())
 	if l.client.engine.Reconnect(res) {
 		// Only success counts: a missing lock proves no loss now, as the first release may have arrived.
-		if again := l.claim.Release(ctx, l.restOfMinimum()); again.Won() {
+		if again := l.claim.Release(ctx, l.remainingMinHold()); again.Won() {
 			res = again
 		}
 	}
@@ -55,45 +55,45 @@ func (l *Lease) free(ctx context.Context) error {
 	switch {
 	case res.Won():
 	case res.Refuted():
-		err = l.fail("release", res, ErrLeaseLost)
+		err = l.roundError("release", res, ErrLeaseLost)
 	case res.Interrupted:
-		err = l.fail("release", res, causesOf(ctx)...)
+		err = l.roundError("release", res, causesOf(ctx)...)
 	default:
-		e := l.fail("release", res, ErrNoQuorum)
+		e := l.roundError("release", res, ErrNoQuorum)
 		e.reason = fmt.Sprintf("the lock is free after %v at the latest", l.claim.LongestTTL())
 		err = e
 	}
-	l.tell(func(a Acquisition, now time.Time) Event {
-		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(began), Took: now.Sub(began), Votes: l.target.answers(res), Err: err}
+	l.emit(func(a Acquisition, now time.Time) Event {
+		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(began), Took: now.Sub(began), Votes: l.spec.eventVotes(res), Err: err}
 	})
 	return err
 }
 
-// restOfMinimum is how long the lock must stay taken after the end of the lease: see WithMinHold.
-func (l *Lease) restOfMinimum() time.Duration {
-	if l.target.config.minHold == 0 {
+// remainingMinHold is how long the lock must stay taken after the end of the lease: see WithMinHold.
+func (l *Lease) remainingMinHold() time.Duration {
+	if l.spec.config.minHold == 0 {
 		return 0
 	}
-	return max(0, l.target.config.minHold-(l.client.clock.Since(l.born)-l.took))
+	return max(0, l.spec.config.minHold-(l.client.clock.Since(l.acquireStart)-l.acquireTook))
 }
 
 // releaseAtShutdown releases the lock for Shutdown. It waits for answers until ctx ends. If the lease was lost before,
 // this is no error.
 func (l *Lease) releaseAtShutdown(ctx context.Context) error {
-	if err := l.begin(ctx, "release"); err != nil {
-		if !l.withdraw(nil, ErrClosed) {
+	if err := l.beginOp(ctx, "release"); err != nil {
+		if !l.endAndReleaseAsync(nil, ErrClosed) {
 			return nil
 		}
-		l.tell(func(a Acquisition, now time.Time) Event {
+		l.emit(func(a Acquisition, now time.Time) Event {
 			return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
 		})
 		return err
 	}
-	defer l.done()
+	defer l.endOp()
 	if !l.end(nil, ErrClosed) {
 		return nil
 	}
-	if err := l.free(ctx); !errors.Is(err, ErrLeaseLost) {
+	if err := l.releaseClaim(ctx); !errors.Is(err, ErrLeaseLost) {
 		return err
 	}
 	return nil

@@ -11,7 +11,7 @@ const MaxPermits = 1 << 20
 
 // Semaphore is a lock that several can hold at a time: as many as it has permits, and never one more. Use it like a
 // Mutex. It is always fair: permits are granted in the order in which callers began to wait.
-type Semaphore struct{ target target }
+type Semaphore struct{ spec lockSpec }
 
 // Semaphore returns the semaphore called name, with 1 to MaxPermits permits. It does no I/O. If an argument is not
 // acceptable, the first call of the semaphore returns an error that matches ErrInvalid. Semaphores cannot have
@@ -24,26 +24,26 @@ type Semaphore struct{ target target }
 // Otherwise your permit is idle while you wait for the mutex.
 func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore {
 	s := new(Semaphore)
-	t := &s.target
-	t.set(c, node.Semaphore, []string{name}, opts)
+	t := &s.spec
+	t.init(c, node.Semaphore, []string{name}, opts)
 	t.permits = permits
 	if t.err == nil && (permits < 1 || permits > MaxPermits) {
-		t.err = invalid("acquire", name, "the semaphore has %d permits, it must be 1 to %d", permits, MaxPermits)
+		t.err = invalidError("acquire", name, "the semaphore has %d permits, it must be 1 to %d", permits, MaxPermits)
 	}
 	return s
 }
 
 // Acquire waits for a permit, as Mutex.Acquire does for a lock. Each lease has a fencing token of its own, but you
 // cannot use it to order the holders, as they work side by side.
-func (s *Semaphore) Acquire(ctx context.Context) (*Lease, error) { return s.target.acquire(ctx) }
+func (s *Semaphore) Acquire(ctx context.Context) (*Lease, error) { return s.spec.acquire(ctx) }
 
 // TryAcquire tries to get a permit and does not wait, as Mutex.TryAcquire does. It does not overtake those who wait.
-func (s *Semaphore) TryAcquire(ctx context.Context) (*Lease, error) { return s.target.try(ctx) }
+func (s *Semaphore) TryAcquire(ctx context.Context) (*Lease, error) { return s.spec.tryAcquire(ctx) }
 
 // Inspect tells who holds permits, as Mutex.Inspect does.
-func (s *Semaphore) Inspect(ctx context.Context) (*Status, error) { return s.target.inspect(ctx) }
+func (s *Semaphore) Inspect(ctx context.Context) (*Status, error) { return s.spec.inspect(ctx) }
 
 // ForceRelease takes a permit away from its holder, as Mutex.ForceRelease does.
 func (s *Semaphore) ForceRelease(ctx context.Context, holder string) error {
-	return s.target.forceRelease(ctx, holder)
+	return s.spec.forceRelease(ctx, holder)
 }

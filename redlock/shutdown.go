@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// closers is the maximum number of locks that Shutdown releases at the same time.
-	closers = 1024
-	// parting is how long Shutdown waits for observers and the logger, whatever its context says. detach waits as long.
-	parting = 2 * time.Second
+	// maxShutdownReleases is the maximum number of locks that Shutdown releases at the same time.
+	maxShutdownReleases = 1024
+	// flushTimeout is how long Shutdown waits for observers and the logger, whatever its context says. detach waits as long.
+	flushTimeout = 2 * time.Second
 )
 
 // Close is Shutdown with a time limit of twice the node timeout (WithNodeTimeout). That is 1 s by default.
@@ -47,24 +47,24 @@ func (c *Client) Shutdown(ctx context.Context) error {
 		return nil
 	}
 	if c.shutdown.Swap(true) {
-		return c.awaitEnd(ctx)
+		return c.awaitShutdown(ctx)
 	}
 	defer close(c.ended)
 	close(c.closed)
-	errs := giveUp(ctx, c.pending.appendRunning(c.agenda.close()))
+	errs := endLeases(ctx, c.pending.appendRunning(c.scheduler.Close()))
 	c.drain(ctx)
 	errs = append(errs, c.pending.failedReleases()...)
 	c.waiters.Close()
 	errs = append(errs, c.engine.Stop())
-	c.part()
+	c.flushEvents()
 	if err := errors.Join(errs...); err != nil {
 		return &Error{Op: "shutdown", causes: []error{err}, reason: "locks that were not released expire with their TTL"}
 	}
 	return nil
 }
 
-// awaitEnd waits for the first Shutdown.
-func (c *Client) awaitEnd(ctx context.Context) error {
+// awaitShutdown waits for the first Shutdown.
+func (c *Client) awaitShutdown(ctx context.Context) error {
 	select {
 	case <-c.ended:
 	case <-ctx.Done():
@@ -77,16 +77,16 @@ func (c *Client) awaitEnd(ctx context.Context) error {
 	return nil
 }
 
-// giveUp ends the leases of a client that closes. It begins with those that have no function in Do. It returns an
+// endLeases ends the leases of a client that closes. It begins with those that have no function in Do. It returns an
 // error, or nil, for each lease.
-func giveUp(ctx context.Context, held []*Lease) []error {
+func endLeases(ctx context.Context, held []*Lease) []error {
 	errs := make([]error, len(held))
 	working := make([]<-chan struct{}, len(held))
 	for i, l := range held {
-		working[i] = l.dismiss(ctx)
+		working[i] = l.cancelWork(ctx)
 	}
 	var g errgroup.Group
-	g.SetLimit(closers)
+	g.SetLimit(maxShutdownReleases)
 	for i, l := range held {
 		if working[i] == nil {
 			g.Go(func() error {
@@ -98,7 +98,7 @@ func giveUp(ctx context.Context, held []*Lease) []error {
 	_ = g.Wait() // errs has all errors, not only the first
 	for i, l := range held {
 		if working[i] != nil {
-			errs[i] = l.await(ctx, working[i])
+			errs[i] = l.awaitWork(ctx, working[i])
 		}
 	}
 	return errs
@@ -112,11 +112,11 @@ func (c *Client) drain(ctx context.Context) {
 	c.engine.Drain(ctx)
 }
 
-// part waits until observers and the logger have got everything, but not for long. One of them may hang, or be the one
+// flushEvents waits until observers and the logger have got everything, but not for long. One of them may hang, or be the one
 // that closes the client.
-func (c *Client) part() {
-	ctx, cancel := context.WithTimeout(context.Background(), parting)
+func (c *Client) flushEvents() {
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
-	c.audience.flush(ctx)
-	c.journal.lines.flush(ctx)
+	c.observers.flush(ctx)
+	c.log.lines.Flush(ctx)
 }

@@ -59,20 +59,20 @@ type NodeStatus struct {
 }
 
 // inspect asks all masters who holds the lock. If they were asked, it returns a status, even with an error.
-func (t *target) inspect(ctx context.Context) (*Status, error) {
-	votes, err := t.survey(ctx, t.inspectOp())
+func (t *lockSpec) inspect(ctx context.Context) (*Status, error) {
+	votes, err := t.broadcast(ctx, t.inspectOp())
 	if votes == nil {
 		return nil, err
 	}
 	return t.statusOf(votes), err
 }
 
-func (t *target) inspectOp() *node.Op {
+func (t *lockSpec) inspectOp() *node.Op {
 	return &node.Op{Kind: node.Inspect, Primitive: t.primitive, Keys: t.keys, Permits: t.permits}
 }
 
 // statusOf merges the masters' replies to inspectOp.
-func (t *target) statusOf(votes []node.Vote) *Status {
+func (t *lockSpec) statusOf(votes []node.Vote) *Status {
 	s := &Status{Name: t.name, State: StateFree, Nodes: make([]NodeStatus, len(votes))}
 	sightings := map[string][]Holder{}
 	for i, v := range votes {
@@ -87,7 +87,7 @@ func (t *target) statusOf(votes []node.Vote) *Status {
 		}
 	}
 	for _, seen := range sightings {
-		s.Holders = append(s.Holders, summary(seen, len(votes)))
+		s.Holders = append(s.Holders, mergeHolders(seen, len(votes)))
 	}
 	slices.SortFunc(s.Holders, func(a, b Holder) int {
 		return cmp.Or(cmp.Compare(b.Nodes, a.Nodes), a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID))
@@ -98,14 +98,14 @@ func (t *target) statusOf(votes []node.Vote) *Status {
 	return s
 }
 
-// survey asks all masters and returns their answers. It returns none if they could not be asked.
-func (t *target) survey(ctx context.Context, op *node.Op) ([]node.Vote, error) {
+// broadcast asks all masters and returns their answers. It returns none if they could not be asked.
+func (t *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, error) {
 	verb := op.Kind.String()
-	if err := t.enter(ctx); err != nil {
-		return nil, renamed(err, verb)
+	if err := t.beginOp(ctx); err != nil {
+		return nil, withOp(err, verb)
 	}
 	defer t.client.engine.EndOp()
-	votes, _ := t.client.engine.Broadcast(ctx, op, t.config.limit)
+	votes, _ := t.client.engine.Broadcast(ctx, op, t.config.timeout)
 	answered := make([]bool, len(votes))
 	for i, v := range votes {
 		answered[i] = v.Verdict != node.Unknown
@@ -117,14 +117,14 @@ func (t *target) survey(ctx context.Context, op *node.Op) ([]node.Vote, error) {
 }
 
 // holders converts what one master says for the user. A holder of several names of a group appears once.
-func (t *target) holders(holds []node.Hold) (public []Holder) {
+func (t *lockSpec) holders(holds []node.Hold) (public []Holder) {
 	for _, hold := range holds {
 		id := node.PublicID(hold.Holder)
 		i := slices.IndexFunc(public, func(h Holder) bool { return h.ID == id })
 		if i < 0 {
 			holder, released := strings.CutPrefix(hold.Holder, node.ReleasedPrefix)
 			i = len(public)
-			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: since(holder), Writes: hold.Writer, Released: released, Nodes: 1})
+			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer, Released: released, Nodes: 1})
 		}
 		h := &public[i]
 		h.Names = append(h.Names, t.names[hold.NameIndex])
@@ -135,8 +135,8 @@ func (t *target) holders(holds []node.Hold) (public []Holder) {
 	return public
 }
 
-// summary combines what several of n masters say about a holder.
-func summary(seen []Holder, n int) Holder {
+// mergeHolders combines what several of n masters say about a holder.
+func mergeHolders(seen []Holder, n int) Holder {
 	h := seen[0]
 	h.Nodes = len(seen)
 	ends := make([]time.Duration, n) // 0 for masters where it does not have the lock
@@ -167,8 +167,8 @@ func stateOf(most, n int) State {
 	}
 }
 
-// since returns when a holder began to acquire. Our ids begin with this time.
-func since(holder string) time.Time {
+// holderStartTime returns when a holder began to acquire. Our ids begin with this time.
+func holderStartTime(holder string) time.Time {
 	parsed, err := uuid.Parse(node.IDOf(holder))
 	if err != nil || parsed.Version() != 7 {
 		return time.Time{}
@@ -177,21 +177,21 @@ func since(holder string) time.Time {
 }
 
 // forceRelease takes the lock away from a holder, on all masters.
-func (t *target) forceRelease(ctx context.Context, id string) error {
-	views, err := t.survey(ctx, t.inspectOp())
+func (t *lockSpec) forceRelease(ctx context.Context, id string) error {
+	views, err := t.broadcast(ctx, t.inspectOp())
 	if views == nil {
-		return renamed(err, "release")
+		return withOp(err, "release")
 	}
 	if holds := holdsOf(id, views); len(holds) > 0 {
 		for _, hold := range holds {
-			if err := t.takeFrom(ctx, hold); err != nil {
+			if err := t.releaseHold(ctx, hold); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	if err != nil { // a master that did not answer may know the holder
-		return renamed(err, "release")
+		return withOp(err, "release")
 	}
 	return &Error{Op: "release", Name: t.name, causes: []error{ErrReleased}, reason: fmt.Sprintf("no master knows the holder %q", id)}
 }
@@ -213,7 +213,7 @@ func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
 	return holds
 }
 
-func (t *target) takeFrom(ctx context.Context, hold node.Hold) error {
+func (t *lockSpec) releaseHold(ctx context.Context, hold node.Hold) error {
 	op := &node.Op{Kind: node.Release, Primitive: t.primitive, Keys: t.keys, Permits: t.permits, Slot: -1, Holder: hold.Holder}
 	if t.primitive == node.Writer && !hold.Writer {
 		op.Primitive = node.Reader
@@ -221,11 +221,11 @@ func (t *target) takeFrom(ctx context.Context, hold node.Hold) error {
 	// The lock may be long for its holder, even if this client has no restart guard. Clusters have no index.
 	op.Guard, op.Long = t.client.config.guard, !t.client.slotted
 	op.TombstoneTTL, op.ForceTombstone = max(t.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
-	_, err := t.survey(ctx, op)
+	_, err := t.broadcast(ctx, op)
 	return err
 }
 
-func renamed(err error, op string) error {
+func withOp(err error, op string) error {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
 		return err

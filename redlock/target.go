@@ -8,8 +8,8 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// target is the part that all kinds of locks share: what to lock, and how.
-type target struct {
+// lockSpec is the part that all kinds of locks share: what to lock, and how.
+type lockSpec struct {
 	client    *Client
 	primitive node.Primitive
 	name      string // as in Lease.Name
@@ -20,11 +20,11 @@ type target struct {
 	err       error // what is wrong with the names or options; the first call returns it
 }
 
-// set fills t for a new lock. names must be sorted and different. If something is wrong with them or the options, the
+// init fills t for a new lock. names must be sorted and different. If something is wrong with them or the options, the
 // first call returns the error.
-func (t *target) set(c *Client, p node.Primitive, names []string, opts []Option) {
+func (t *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
 	if c == nil || c.config == nil {
-		t.err = invalid("acquire", strings.Join(names, ","), "the client was not made by Open or New; for tests fakelock.New makes one")
+		t.err = invalidError("acquire", strings.Join(names, ","), "the client was not made by Open or New; for tests fakelock.New makes one")
 		return
 	}
 	t.client, t.primitive, t.name, t.names, t.config = c, p, strings.Join(names, ","), names, c.config.lock
@@ -34,7 +34,7 @@ func (t *target) set(c *Client, p node.Primitive, names []string, opts []Option)
 		}
 	}
 	problem := t.config.complete(c.config)
-	c.config.warnLong(max(t.config.ttl, t.config.minHold))
+	c.config.warnIfLong(max(t.config.ttl, t.config.minHold))
 	t.keys = make([]node.Keys, len(names))
 	for i, name := range names {
 		if t.err = t.setKeys(i, name); t.err != nil {
@@ -43,38 +43,38 @@ func (t *target) set(c *Client, p node.Primitive, names []string, opts []Option)
 	}
 	switch {
 	case problem != "":
-		t.err = invalid("acquire", t.name, "%s", problem)
+		t.err = invalidError("acquire", t.name, "%s", problem)
 	case p != node.Mutex && t.config.minHold > 0:
-		t.err = invalid("acquire", t.name, "WithMinHold(%v) is for mutexes and groups only, this is a %v", t.config.minHold, p)
+		t.err = invalidError("acquire", t.name, "WithMinHold(%v) is for mutexes and groups only, this is a %v", t.config.minHold, p)
 	case p != node.Mutex && p != node.Writer && t.config.fence != nil:
-		t.err = invalid("acquire", t.name, "WithFence is for mutexes, groups and writers, whose tokens are in order; this is a %v: give it WithFence(nil)", p)
+		t.err = invalidError("acquire", t.name, "WithFence is for mutexes, groups and writers, whose tokens are in order; this is a %v: give it WithFence(nil)", p)
 	}
 }
 
 // setKeys sets the keys of name i.
-func (t *target) setKeys(i int, name string) error {
+func (t *lockSpec) setKeys(i int, name string) error {
 	switch {
 	case name == "":
-		return invalid("acquire", name, "the name is empty")
+		return invalidError("acquire", name, "the name is empty")
 	case len(name) > MaxNameLen:
-		return invalid("acquire", name[:32]+"…", "the name has %d bytes, the maximum is %d", len(name), MaxNameLen)
+		return invalidError("acquire", name[:32]+"…", "the name has %d bytes, the maximum is %d", len(name), MaxNameLen)
 	}
 	keys, err := node.NewKeys(t.client.config.prefix, name)
 	if err != nil {
-		return invalid("acquire", name, "%v", err)
+		return invalidError("acquire", name, "%v", err)
 	}
 	if t.primitive != node.Mutex {
 		keys = keys.For(t.primitive)
 	}
 	t.keys[i] = keys
 	if t.client.slotted && hashslot.Of(t.keys[i].Lock) != hashslot.Of(t.keys[0].Lock) {
-		return invalid("acquire", t.name, "%q and %q are in different slots of a cluster: give the names a common hash tag, as in {orders}:1", t.names[0], name)
+		return invalidError("acquire", t.name, "%q and %q are in different slots of a cluster: give the names a common hash tag, as in {orders}:1", t.names[0], name)
 	}
 	return nil
 }
 
 // request returns what all attempts of a call have in common.
-func (t *target) request() quorum.Request {
+func (t *lockSpec) request() quorum.Request {
 	return quorum.Request{
 		Primitive:    t.primitive,
 		Keys:         t.keys,
@@ -82,10 +82,10 @@ func (t *target) request() quorum.Request {
 		TTL:          t.config.ttl,
 		MinHold:      t.config.minHold,
 		FenceIdleTTL: t.config.fenceIdle,
-		Timeout:      t.config.limit,
-		Fair:         t.inOrder(),
+		Timeout:      t.config.timeout,
+		Fair:         t.isFair(),
 	}
 }
 
-// inOrder reports whether the lock is granted strictly in order.
-func (t *target) inOrder() bool { return t.config.fair || t.primitive != node.Mutex }
+// isFair reports whether the lock is granted strictly in order.
+func (t *lockSpec) isFair() bool { return t.config.fair || t.primitive != node.Mutex }

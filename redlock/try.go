@@ -16,11 +16,11 @@ const (
 	maxContestedTimeouts = 20 // node timeouts since the call
 )
 
-// try makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
+// tryAcquire makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
 // callers could leave a free lock (I9).
-func (t *target) try(ctx context.Context) (lease *Lease, err error) {
-	c := t.begin(ctx, "TryAcquire")
-	if err := t.enter(ctx); err != nil {
+func (t *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
+	c := t.beginAcquire(ctx, "TryAcquire")
+	if err := t.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
@@ -34,22 +34,22 @@ func (t *target) try(ctx context.Context) (lease *Lease, err error) {
 		case lease != nil || err != nil:
 			return lease, err
 		case res.Interrupted:
-			return nil, t.gaveUp(ctx, ctx, res)
+			return nil, t.interruptedError(ctx, ctx, res)
 		case t.isFinal(res, seen):
-			return nil, t.lost(res)
+			return nil, t.attemptError(res)
 		case attempt == 1:
 			deadline = t.splitDeadline(c.began, res)
 		}
 		until := deadline
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
-			until = c.began.Add(maxContestedTimeouts * t.config.limit)
+			until = c.began.Add(maxContestedTimeouts * t.config.timeout)
 		}
-		delay := min(waitq.TryDelay(attempt, res, t.client.chance), time.Until(until)-res.RoundTrip)
+		delay := min(waitq.TryDelay(attempt, res, t.client.rand), time.Until(until)-res.RoundTrip)
 		if delay <= 0 {
-			return nil, t.timedOut(res)
+			return nil, t.tryTimeoutError(res)
 		}
-		if !t.client.pause(ctx, delay) {
-			return nil, t.gaveUp(ctx, ctx, res)
+		if !t.client.sleep(ctx, delay) {
+			return nil, t.interruptedError(ctx, ctx, res)
 		}
 	}
 }
@@ -77,17 +77,17 @@ func (s holderSet) add(votes []node.Vote) (contested bool) {
 	return len(competitors) > 0 && winnable >= quorum.Size(len(votes))
 }
 
-// timedOut returns the error of a try whose last attempt was not final. A reservation that persists is evidence of
+// tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence of
 // waiters; anything else is undecided.
-func (t *target) timedOut(last quorum.Result) error {
-	if t.inOrder() {
-		return t.fail(last.Votes, ErrUndecided)
+func (t *lockSpec) tryTimeoutError(last quorum.Result) error {
+	if t.isFair() {
+		return t.acquireError(last.Votes, ErrUndecided)
 	}
-	return t.lost(last)
+	return t.attemptError(last)
 }
 
 // isFinal reports whether a try ends with the failed attempt res. seen has the holders that it met before.
-func (t *target) isFinal(res quorum.Result, seen holderSet) bool {
+func (t *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
 	if res.Split() {
 		return false
 	}
@@ -97,7 +97,7 @@ func (t *target) isFinal(res quorum.Result, seen holderSet) bool {
 	votes := slices.Clone(res.Votes)
 	for i, v := range votes {
 		switch {
-		case v.Reason == node.Ahead && !t.inOrder(): // only a brief reservation, for a waiter that may be gone
+		case v.Reason == node.Ahead && !t.isFair(): // only a brief reservation, for a waiter that may be gone
 			votes[i].Reason = 0
 		case v.Shared && t.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
 			votes[i].Shared = seen[v.Holder]
@@ -107,17 +107,17 @@ func (t *target) isFinal(res quorum.Result, seen holderSet) bool {
 }
 
 // splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.
-func (t *target) splitDeadline(began time.Time, first quorum.Result) time.Time {
+func (t *lockSpec) splitDeadline(began time.Time, first quorum.Result) time.Time {
 	if slices.ContainsFunc(first.Votes, func(v node.Vote) bool { return v.Verdict == node.Unknown }) {
-		return time.Now().Add(2 * t.config.limit) // a competitor may wait a whole timeout for that master
+		return time.Now().Add(2 * t.config.timeout) // a competitor may wait a whole timeout for that master
 	}
-	return began.Add(t.config.limit)
+	return began.Add(t.config.timeout)
 }
 
 // attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it
 // returns neither a lease nor an error. It repeats an attempt that failed on stale connections, or on masters that are
 // about to leave quarantine.
-func (t *target) attempt(waiting context.Context, c *call, w *waitq.Waiter) (*Lease, quorum.Result, error) {
+func (t *lockSpec) attempt(waiting context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	lease, res, err := t.attemptOnce(waiting, c, w)
 	if t.client.engine.Reconnect(res) {
 		first := res
@@ -128,20 +128,20 @@ func (t *target) attempt(waiting context.Context, c *call, w *waitq.Waiter) (*Le
 	if lease != nil || err != nil || !res.QuarantineEndsSoon() {
 		return lease, res, err
 	}
-	if !t.client.engine.AwaitQuarantine(waiting, t.config.limit) || t.client.isClosed() {
+	if !t.client.engine.AwaitQuarantine(waiting, t.config.timeout) || t.client.isClosed() {
 		res.Interrupted = true // the masters would have voted soon, so this is no outage
 		return nil, res, nil
 	}
 	return t.attemptOnce(waiting, c, w)
 }
 
-// lost returns the error of an attempt that was lost.
-func (t *target) lost(res quorum.Result, more ...error) error {
-	e := t.fail(res.Votes, append([]error{class(res)}, more...)...)
+// attemptError returns the error of an attempt that was attemptError.
+func (t *lockSpec) attemptError(res quorum.Result, more ...error) error {
+	e := t.acquireError(res.Votes, append([]error{errorClass(res)}, more...)...)
 	switch {
 	case res.Late:
 		e.reason = "the masters took so long to answer that nothing was left of the TTL"
-	case permanent(res):
+	case isPermanent(res):
 		e.causes = append(e.causes, errPermanent)
 	}
 	return e

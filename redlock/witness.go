@@ -7,23 +7,23 @@ import (
 	"github.com/redquorum/locks/internal/witness"
 )
 
-// witnessFunc is called when a call begins. The function that it returns is called when the call ends.
-type witnessFunc = func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))
+// callHook is called when a call begins. The function that it returns is called when the call ends.
+type callHook = func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))
 
-// announce tells the witness, if there is one, that a call begins. ttl is that of the lease.
-func (t *target) announce(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
-	if t.client == nil || t.client.config == nil || t.client.config.witness == nil {
-		return unwitnessed
+// beginCall tells the witness, if there is one, that a call begins. ttl is that of the lease.
+func (t *lockSpec) beginCall(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
+	if t.client == nil || t.client.config == nil || t.client.config.callHook == nil {
+		return ignoreResult
 	}
 	c := &t.config
-	return t.client.config.witness(ctx, witness.Call{
+	return t.client.config.callHook(ctx, witness.Call{
 		Method: method, Primitive: t.primitive, Name: t.name, Names: t.names, Keys: t.keys,
 		Options: witness.Options{
 			TTL: ttl, Wait: c.wait, Attempts: c.retry.Attempts,
 			AutoExtend: c.autoExtend != nil && *c.autoExtend, ExtendInterval: c.interval,
-			MaxHold: c.maxHold, MinHold: c.minHold, Fair: t.inOrder(), FenceIdleTTL: c.fenceIdle, Permits: t.permits,
+			MaxHold: c.maxHold, MinHold: c.minHold, Fair: t.isFair(), FenceIdleTTL: c.fenceIdle, Permits: t.permits,
 		},
 	})
 }
 
-func unwitnessed(*Lease, error) {}
+func ignoreResult(*Lease, error) {}

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// work marks that a function runs under the lease, until returned is called. When the lease ends, stop ends the
+// beginWork marks that a function runs under the lease, until returned is called. When the lease ends, stop ends the
 // function's context. The lease extends itself from now on, unless the options say otherwise. If the lease is already
-// over or the client is closed, work returns the reason as an error, and the function must not run.
-func (l *Lease) work(stop context.CancelCauseFunc) (returned func(), err error) {
+// over or the client is closed, beginWork returns the reason as an error, and the function must not run.
+func (l *Lease) beginWork(stop context.CancelCauseFunc) (returned func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over != nil {
-		return nil, l.overAs("do")
+	if l.endErr != nil {
+		return nil, l.endedErrorLocked("do")
 	}
 	if l.client.isClosed() { // Shutdown may already be releasing the lease as one without a function
-		return nil, &Error{Op: "do", Name: l.target.name, causes: []error{ErrClosed}}
+		return nil, &Error{Op: "do", Name: l.spec.name, causes: []error{ErrClosed}}
 	}
-	if l.target.config.autoExtend == nil {
-		l.startExtending()
+	if l.spec.config.autoExtend == nil {
+		l.startRenewing()
 	}
 	end, working := l.cancel, make(chan struct{})
 	l.cancel = func(cause error) {
 		end(cause)
 		stop(cause)
 	}
-	l.working = working
+	l.workDone = working
 	l.client.pending.add(l)
 	return func() {
 		l.client.pending.remove(l)
@@ -34,10 +34,10 @@ func (l *Lease) work(stop context.CancelCauseFunc) (returned func(), err error) 
 	}, nil
 }
 
-// dismiss ends the context of the function that runs under the lease. It returns a channel that is closed when the
+// cancelWork ends the context of the function that runs under the lease. It returns a channel that is closed when the
 // function has returned, or nil if there is no function. The lease goes on. If the function itself calls Shutdown with
 // its own context, it does not wait for itself.
-func (l *Lease) dismiss(closing context.Context) (returned <-chan struct{}) {
+func (l *Lease) cancelWork(closing context.Context) (returned <-chan struct{}) {
 	for s := scopeOf(closing); s != nil; s = s.outer {
 		if s.lease == l {
 			return nil
@@ -45,15 +45,15 @@ func (l *Lease) dismiss(closing context.Context) (returned <-chan struct{}) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.working != nil {
-		l.cancel(&Error{Op: "hold", Name: l.target.name, causes: []error{ErrClosed}})
+	if l.workDone != nil {
+		l.cancel(&Error{Op: "hold", Name: l.spec.name, causes: []error{ErrClosed}})
 	}
-	return l.working
+	return l.workDone
 }
 
-// await waits until the function under the lease has returned and released the lock. If ctx ends first, the lock stays
+// awaitWork waits until the function under the lease has returned and released the lock. If ctx ends first, the lock stays
 // taken until its TTL has passed.
-func (l *Lease) await(ctx context.Context, returned <-chan struct{}) error {
+func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
 	select {
 	case <-returned:
 		return nil
@@ -64,13 +64,13 @@ func (l *Lease) await(ctx context.Context, returned <-chan struct{}) error {
 		return nil
 	default:
 	}
-	err := &Error{Op: "release", Name: l.target.name, causes: causesOf(ctx)}
+	err := &Error{Op: "release", Name: l.spec.name, causes: causesOf(ctx)}
 	if !l.end(nil, ErrClosed) {
 		err.reason = "the lease has ended, but its function or its release has not returned"
 		return err
 	}
 	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.LongestTTL())
-	l.tell(func(a Acquisition, now time.Time) Event {
+	l.emit(func(a Acquisition, now time.Time) Event {
 		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
 	})
 	return err

@@ -3,101 +3,108 @@ package redlock
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/softwait"
 	"github.com/redquorum/locks/internal/waitq"
 )
 
 // acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
-func (t *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
-	c := t.beginAcquire(ctx, "Acquire")
-	if err := t.beginOp(ctx); err != nil {
+func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
+	c := ls.beginAcquire(ctx, "Acquire")
+	if err := ls.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
-	defer t.client.engine.EndOp()
+	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }() // before Leave, so that Shutdown waits until the observers know
-	if t.blockedBy(ownLeases(ctx), nil) {
-		return nil, t.acquireError(nil, ErrWouldDeadlock, ErrNotAcquired)
+	if ls.blockedBy(ownLeases(ctx), nil) {
+		return nil, ls.acquireError(nil, ErrWouldDeadlock, ErrNotAcquired)
 	}
-	waiting := ctx
-	if t.config.wait > 0 {
+	waitCtx := ctx
+	if ls.config.wait > 0 {
 		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeoutCause(ctx, t.config.wait, ErrWaitExpired)
+		waitCtx, cancel = context.WithTimeoutCause(ctx, ls.config.wait, ErrWaitExpired)
 		defer cancel()
 	}
-	w, position := t.client.waiters.Join(t.request(), waitq.Backoff(t.config.retry))
+	w, position := ls.client.waiters.Join(ls.request(), waitq.Backoff(ls.config.retry))
 	defer w.Leave()
 	if position > 1 {
 		c.recordWait(position)
 	}
-	for attempt := 1; w.TakeTurn(waiting); attempt++ {
-		lease, res, err := t.attempt(waiting, &c, w)
+	for attempt := 1; w.TakeTurn(waitCtx); attempt++ {
+		lease, res, err := ls.attempt(waitCtx, &c, w)
 		w.Record(res)
 		switch {
 		case lease != nil || err != nil:
 			return lease, err
 		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
 		case isPermanent(res):
-			return nil, t.attemptError(res)
-		case t.blockedBy(ownLeases(ctx), res.Votes):
-			return nil, t.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
-		case attempt == t.config.retry.Attempts:
-			return nil, t.attemptError(w.Last(c.began), ErrAttemptsExhausted)
+			return nil, ls.attemptError(res)
+		case ls.blockedBy(ownLeases(ctx), res.Votes):
+			return nil, ls.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
+		case attempt == ls.config.retry.Attempts:
+			return nil, ls.attemptError(w.Last(c.began), ErrAttemptsExhausted)
 		default:
 			c.recordWait(w.Refused(res))
-			w.Wait(waiting, res, attempt)
+			w.Wait(waitCtx, res, attempt)
 		}
 	}
 	last := w.Last(c.began)
-	failure := t.interruptedError(ctx, waiting, last)
-	if errors.Is(waiting.Err(), context.DeadlineExceeded) && t.blockedBy(allLeases(ctx), last.Votes) {
+	failure := ls.interruptedError(ctx, waitCtx, last)
+	if errors.Is(waitCtx.Err(), context.DeadlineExceeded) && ls.blockedBy(allLeases(ctx), last.Votes) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
 	}
 	return nil, failure
 }
 
-// beginOp enters the engine. It returns an error if no attempt can be made.
-func (t *lockSpec) beginOp(ctx context.Context) error {
-	switch {
-	case t.err != nil:
-		return t.validationError()
-	case t.client == nil:
-		return invalidError("acquire", "", "the lock was not made by a client: use client.Mutex(name), for example")
-	case t.client.isClosed():
-		return t.acquireError(nil, ErrClosed)
-	case ctx.Err() != nil:
-		return t.acquireError(nil, causesOf(ctx)...)
-	case !t.client.engine.BeginOp():
-		return t.acquireError(nil, ErrClosed)
+// attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it
+// returns neither a lease nor an error. It repeats an attempt that failed on stale connections, or on masters that are
+// about to leave quarantine.
+func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
+	lease, res, err := ls.attemptOnce(waitCtx, c, w)
+	if ls.client.engine.Reconnect(res) {
+		first := res
+		if lease, res, err = ls.attemptOnce(waitCtx, c, w); res.Interrupted {
+			res.Votes = first.Votes // they name the cause
+		}
 	}
-	return nil
+	if lease != nil || err != nil || !res.QuarantineEndsSoon() {
+		return lease, res, err
+	}
+	if !ls.client.engine.AwaitQuarantine(waitCtx, ls.config.timeout) || ls.client.isClosed() {
+		res.Interrupted = true // the masters would have voted soon, so this is no outage
+		return nil, res, nil
+	}
+	return ls.attemptOnce(waitCtx, c, w)
 }
 
 // attemptOnce makes an attempt with a new holder id.
-func (t *lockSpec) attemptOnce(waiting context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
+func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
 	if err != nil {
-		return nil, quorum.Result{}, t.acquireError(nil, err)
+		return nil, quorum.Result{}, ls.acquireError(nil, err)
 	}
-	req := t.request()
+	req := ls.request()
 	req.Replaces = c.replaces
-	req.Holder = node.Labeled(holder.String(), t.client.config.label)
+	req.Holder = node.Labeled(holder.String(), ls.client.config.label)
 	if w != nil {
 		w.Prepare(&req)
 	}
-	claim, res := t.client.engine.Acquire(waiting, req)
+	claim, res := ls.client.engine.Acquire(waitCtx, req)
 	if claim == nil {
 		isTry := w == nil && c.replaces == nil
-		if isTry && !res.Interrupted && !res.Unreachable() && t.blockedBy(ownLeases(c.ctx), res.Votes) {
-			return nil, res, t.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
+		if isTry && !res.Interrupted && !res.Unreachable() && ls.blockedBy(ownLeases(c.ctx), res.Votes) {
+			return nil, res, ls.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		}
 		return nil, res, nil
 	}
-	if err := t.fenceClaim(waiting, claim, &res); err != nil {
+	if err := ls.fenceClaim(waitCtx, claim, &res); err != nil {
 		return nil, res, err
 	}
 	lease := newLease(c, req.Holder, claim, res)
@@ -107,43 +114,113 @@ func (t *lockSpec) attemptOnce(waiting context.Context, c *acquireCall, w *waitq
 	}
 	if !lease.register(c, res) { // the client was closed meanwhile
 		claim.ReleaseAsync(0) // without a minimum hold, as nobody has held the lock
-		return nil, res, t.acquireError(nil, ErrClosed)
+		return nil, res, ls.acquireError(nil, ErrClosed)
 	}
 	return lease, res, nil
+}
+
+// attemptError returns the error of an attempt that was attemptError.
+func (ls *lockSpec) attemptError(res quorum.Result, more ...error) error {
+	e := ls.acquireError(res.Votes, append([]error{errorClass(res)}, more...)...)
+	switch {
+	case res.Late:
+		e.reason = "the masters took so long to answer that nothing was left of the TTL"
+	case isPermanent(res):
+		e.causes = append(e.causes, errPermanent)
+	}
+	return e
 }
 
 // interruptedError returns the error of a wait that was ended by the client, the context or WithWait. It has the class and the
 // votes of res, which is the last attempt that was decided. If there was none because time ran out, the masters were
 // too slow, and their answers so far give the class. If the call was cancelled before it knew anything, the error has
 // no class.
-func (t *lockSpec) interruptedError(ctx, waiting context.Context, res quorum.Result) *Error {
+func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Result) *Error {
 	var cause []error
 	switch {
-	case t.client.isClosed():
+	case ls.client.isClosed():
 		cause = []error{ErrClosed}
 	case ctx.Err() != nil:
 		cause = causesOf(ctx)
 	default:
 		cause = []error{ErrWaitExpired}
 	}
-	if !res.Interrupted || errors.Is(waiting.Err(), context.DeadlineExceeded) {
+	if !res.Interrupted || errors.Is(waitCtx.Err(), context.DeadlineExceeded) {
 		cause = append(cause, errorClass(res))
 	}
-	return t.acquireError(res.Votes, cause...)
+	return ls.acquireError(res.Votes, cause...)
 }
 
-func (t *lockSpec) acquireError(votes []node.Vote, causes ...error) *Error {
-	return &Error{Op: "acquire", Name: t.name, Votes: t.nodeVotes(votes), causes: causes}
+func (ls *lockSpec) acquireError(votes []node.Vote, causes ...error) *Error {
+	return &Error{Op: "acquire", Name: ls.name, Votes: ls.nodeVotes(votes), causes: causes}
 }
 
-// causesOf returns the error of ctx, and its cause if that is a different error; nothing if ctx has not ended.
-func causesOf(ctx context.Context) []error {
-	switch err, cause := ctx.Err(), context.Cause(ctx); {
-	case err == nil:
-		return nil
-	case errors.Is(cause, err):
-		return []error{cause}
-	default:
-		return []error{err, cause}
+// acquireCall is a acquireCall of Acquire, TryAcquire or Resume that has not returned yet.
+type acquireCall struct {
+	spec     *lockSpec
+	ctx      context.Context // the caller's context, with the values that observers need
+	id       int64           // of the acquisition
+	began    time.Time
+	waiting  bool             // the observers know that the call waits
+	position int              // place in line when it began to wait; 0: not known, or it did not wait
+	replaces *quorum.Detached // nil unless the call is Resume
+	endCall  func(l *Lease, err error)
+}
+
+func (ls *lockSpec) beginAcquire(ctx context.Context, method string) acquireCall {
+	c := acquireCall{spec: ls, ctx: ctx, id: rand.Int64(), began: time.Now(), endCall: ls.beginCall(ctx, method, ls.config.ttl)}
+	if ls.client != nil {
+		c.ctx = ls.client.observers.captureValues(ctx)
+	}
+	return c
+}
+
+// end tells the observers that the call has failed. Of a success they know already.
+func (c *acquireCall) end(l *Lease, err error) {
+	c.endCall(l, err)
+	if err == nil {
+		return
+	}
+	if c.isProvisional(err) {
+		if !c.waiting {
+			return
+		}
+		err = c.spec.acquireError(nil, context.DeadlineExceeded) // every WaitEvent needs an AcquireEvent to end it
+	}
+	c.emit(func(a Acquisition, now time.Time) Event {
+		e := AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Resumed: c.replaces != nil, Err: err}
+		if failure, ok := errors.AsType[*Error](err); ok {
+			e.Votes = failure.Votes
+		}
+		return e
+	})
+}
+
+// isProvisional reports whether the caller will follow the failure err with TryAcquire: see [softwait.ErrExpired].
+func (c *acquireCall) isProvisional(err error) bool {
+	return errors.Is(context.Cause(c.ctx), softwait.ErrExpired) &&
+		errors.Is(err, context.DeadlineExceeded) && !isTaken(err)
+}
+
+// emitAcquired tells the observers that l was acquired by a round with this result.
+func (c *acquireCall) emitAcquired(l *Lease, res quorum.Result) {
+	c.emit(func(a Acquisition, now time.Time) Event {
+		return AcquireEvent{
+			Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Resumed: c.replaces != nil,
+			Token: l.Token(), Votes: c.spec.eventVotes(res),
+		}
+	})
+}
+
+// recordWait stores the first place in line that is known. The first time it tells the observers that the call recordWait.
+func (c *acquireCall) recordWait(position int) {
+	if c.position == 0 {
+		c.position = position
+	}
+	if !c.waiting {
+		c.waiting = true
+		c.emit(func(a Acquisition, now time.Time) Event {
+			return WaitEvent{Acquisition: a, Time: now, Position: position}
+		})
 	}
 }

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"time"
 
 	"github.com/redquorum/locks/internal/bridge/link"
 	"github.com/redquorum/locks/internal/drift"
@@ -62,3 +63,24 @@ func OpenWith(s *env.Settings, opts ...ClientOption) (*Client, error) {
 func WithWitness(began func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))) ClientOption {
 	return internals{}.WithCallHook(began)
 }
+
+// callHook is called when a call begins. The function that it returns is called when the call ends.
+type callHook = func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))
+
+// beginCall tells the witness, if there is one, that a call begins. ttl is that of the lease.
+func (ls *lockSpec) beginCall(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
+	if ls.client == nil || ls.client.config == nil || ls.client.config.callHook == nil {
+		return ignoreResult
+	}
+	c := &ls.config
+	return ls.client.config.callHook(ctx, witness.Call{
+		Method: method, Primitive: ls.primitive, Name: ls.name, Names: ls.names, Keys: ls.keys,
+		Options: witness.Options{
+			TTL: ttl, Wait: c.wait, Attempts: c.retry.Attempts,
+			AutoExtend: c.autoExtend != nil && *c.autoExtend, ExtendInterval: c.interval,
+			MaxHold: c.maxHold, MinHold: c.minHold, Fair: ls.isFair(), FenceIdleTTL: c.fenceIdle, Permits: ls.permits,
+		},
+	})
+}
+
+func ignoreResult(*Lease, error) {}

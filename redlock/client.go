@@ -6,56 +6,57 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redquorum/locks/internal/deadline"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/health"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/internal/waitq"
 )
 
-// Client gives you locks on a fixed set of masters. It is safe for concurrent use. Create one when your process starts,
-// and use it for all locks.
 type Client struct {
-	config    *clientConfig
-	engine    *quorum.Engine
-	clock     drift.Clock
-	rand      drift.Rand
-	slotted   bool // a master is a cluster: all keys of a script must be in the same slot
-	scheduler agenda
-	pending   pendingWork
+	config  *clientConfig
+	engine  *quorum.Engine
+	clock   drift.Clock
+	slotted bool // a master is a cluster, so the keys of a script must share a hash slot
+
+	scheduler *deadline.Scheduler[*Lease] // has every lease that has not ended
 	renewer   renewer
+	pending   pendingWork
 	waiters   *waitq.Manager
-	log       *journal
 	observers observerSet
-	health    *health
+	health    *health.Tracker
 
 	warnedNoPubSub atomic.Bool
 
 	shutdown atomic.Bool   // Shutdown was called
 	closed   chan struct{} // closed when Shutdown begins
-	ended    chan struct{} // closed when Shutdown has ended
+	ended    chan struct{} // closed when Shutdown returns
 }
 
 func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slotted bool) *Client {
 	if len(nodes)%2 == 0 {
-		config.currentLogger().Warn("redlock: the number of masters is even, so with one less just as many could fail", slog.Int("nodes", len(nodes)))
+		config.logs.Log(slog.LevelWarn, "redlock: the number of masters is even, so with one less just as many could fail",
+			slog.Int("nodes", len(nodes)))
 	}
 	c := &Client{
-		log:       newJournal(config.currentLogger),
 		config:    config,
 		engine:    quorum.New(nodes, clock, config.rand, config.driftFactor),
 		clock:     clock,
-		rand:      config.rand,
 		slotted:   slotted,
-		scheduler: agenda{clock: clock},
+		scheduler: deadline.New(clock, (*Lease).onDue),
 		pending:   pendingWork{running: map[*Lease]struct{}{}},
 		closed:    make(chan struct{}),
 		ended:     make(chan struct{}),
 	}
 	c.waiters = waitq.New(waitq.Config{
-		Engine: c.engine, Prefix: config.prefix, Rand: c.rand, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
+		Engine: c.engine, Prefix: config.prefix, Rand: config.rand, Closed: c.closed, OnSubscribeError: c.warnNoPubSub,
 	})
-	c.health = newHealth(c, len(nodes))
+	c.health = health.New(health.Config{
+		Nodes: c.Nodes(), MaxTTL: config.maxTTL, GuardActive: config.guardActive, Closed: c.isClosed,
+		Log: config.logs.Log, OnNode: c.emitNodeChange, OnQuorum: c.emitQuorumChange,
+	})
 	c.engine.OnReply(c.health.Observe)
 	c.engine.SetRestartGuard(config.guard, config.timeout())
 	c.engine.Start()
@@ -68,7 +69,7 @@ func newClient(config *clientConfig, nodes []node.Node, clock drift.Clock, slott
 
 func (c *Client) warnSettings(warnings []env.Warning) {
 	for _, w := range warnings {
-		c.log.Log(slog.LevelWarn, "redlock: "+w.Problem,
+		c.config.logs.Log(slog.LevelWarn, "redlock: "+w.Problem,
 			slog.String("consequence", w.Consequence), slog.String("advice", w.Advice))
 	}
 }
@@ -88,8 +89,8 @@ func (c *Client) Nodes() []string {
 // warnNoPubSub logs once that a master cannot deliver wake-ups, unless the log already says that it is failing.
 func (c *Client) warnNoPubSub(master int, channel string, err error) {
 	if !c.health.Failing(master) && !c.warnedNoPubSub.Swap(true) {
-		c.log.Log(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
-			slog.String("node", c.health.name(master)), slog.String("channel", channel), slog.Any("error", err))
+		c.config.logs.Log(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
+			slog.String("node", c.Nodes()[master]), slog.String("channel", channel), slog.Any("error", err))
 	}
 }
 

@@ -25,8 +25,8 @@ import (
 // then unchanged. If the lease has already ended, it matches [ErrLeaseLost], [ErrReleased] or [ErrClosed].
 func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
 	l = l.orNone()
-	tell := l.spec.beginCall(ctx, "Detach", l.spec.config.ttl)
-	defer func() { tell(nil, err) }()
+	endCall := l.spec.beginCall(ctx, "Detach", l.spec.config.ttl)
+	defer func() { endCall(nil, err) }()
 	if err := l.checkDetachable(); err != nil {
 		return "", err
 	}
@@ -60,25 +60,25 @@ func (l *Lease) checkDetachable() error {
 }
 
 // resume makes one attempt to replace the holder of handle.
-func (t *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, err error) {
-	c := t.beginAcquire(ctx, "Resume")
+func (ls *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, err error) {
+	c := ls.beginAcquire(ctx, "Resume")
 	c.replaces = new(quorum.Detached)
-	if err := t.beginOp(ctx); err != nil {
+	if err := ls.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
-	defer t.client.engine.EndOp()
+	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
-	if *c.replaces, err = t.parseHandle(handle); err != nil {
+	if *c.replaces, err = ls.parseHandle(handle); err != nil {
 		return nil, err
 	}
-	lease, res, err := t.attempt(ctx, &c, nil)
+	lease, res, err := ls.attempt(ctx, &c, nil)
 	if lease != nil || err != nil {
 		return lease, err
 	}
-	failure := &Error{Op: "resume", Name: t.name, Votes: t.nodeVotes(res.Votes)}
+	failure := &Error{Op: "resume", Name: ls.name, Votes: ls.nodeVotes(res.Votes)}
 	switch {
-	case t.client.isClosed():
+	case ls.client.isClosed():
 		failure.causes = []error{ErrClosed}
 	case res.Interrupted && ctx.Err() != nil:
 		failure.causes = causesOf(ctx)
@@ -104,19 +104,19 @@ func formatHandle(d quorum.Detached, keys []node.Keys) string {
 }
 
 // parseHandle reverses formatHandle. Its errors do not quote the handle.
-func (t *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
+func (ls *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
 	fields := strings.Split(handle, ".")
 	if len(fields) != 4 || fields[0] != handleVersion {
-		return quorum.Detached{}, invalidError("resume", t.name, "the handle is malformed, or from a later release")
+		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is malformed, or from a later release")
 	}
 	holder, holderErr := base64.RawURLEncoding.DecodeString(fields[1])
 	millis, ttlErr := strconv.ParseInt(fields[2], 10, 64)
 	d := quorum.Detached{Holder: string(holder), TTL: time.Duration(millis) * time.Millisecond}
 	switch {
 	case holderErr != nil || ttlErr != nil || d.Holder == "" || d.TTL <= 0:
-		return quorum.Detached{}, invalidError("resume", t.name, "the handle is malformed")
-	case formatHandle(d, t.keys) != handle:
-		return quorum.Detached{}, invalidError("resume", t.name, "the handle is for another name or key prefix, or is corrupted")
+		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is malformed")
+	case formatHandle(d, ls.keys) != handle:
+		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is for another name or key prefix, or is corrupted")
 	}
 	return d, nil
 }

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -173,47 +174,33 @@ func invalidError(op, name, format string, args ...any) *Error {
 	return &Error{Op: op, Name: name, causes: []error{ErrInvalid}, reason: fmt.Sprintf(format, args...)}
 }
 
-// validationError returns what is wrong with the lock. If it is the name, the error matches ErrInvalidName.
-func (t *lockSpec) validationError() error {
-	e, ok := errors.AsType[*Error](t.err)
-	if !ok || !slices.ContainsFunc(t.names, t.isInvalidName) {
-		return t.err
-	}
-	return &Error{Op: e.Op, Name: e.Name, causes: []error{ErrInvalidName}, reason: e.reason}
-}
-
-func (t *lockSpec) isInvalidName(name string) bool {
-	_, err := node.NewKeys(t.client.config.prefix, name)
-	return name == "" || len(name) > MaxNameLen || err != nil
-}
-
 // nodeVotes converts the votes of a lost round for the user.
-func (t *lockSpec) nodeVotes(votes []node.Vote) []NodeVote {
+func (ls *lockSpec) nodeVotes(votes []node.Vote) []NodeVote {
 	public := make([]NodeVote, len(votes))
 	for i, v := range votes {
-		public[i] = t.nodeVote(i, v)
+		public[i] = ls.nodeVote(i, v)
 	}
 	return public
 }
 
 // nodeVote converts the vote of master i for the user. It leaves out the holder's id, as whoever knows it can release
 // the lock.
-func (t *lockSpec) nodeVote(i int, v node.Vote) NodeVote {
-	public := NodeVote{Node: t.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: refusalReason(v), Err: v.Err}
-	if len(t.names) > 1 && v.Verdict == node.Refused && v.NameIndex < len(t.names) {
-		public.Name = t.names[v.NameIndex]
+func (ls *lockSpec) nodeVote(i int, v node.Vote) NodeVote {
+	public := NodeVote{Node: ls.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: refusalReason(v), Err: v.Err}
+	if len(ls.names) > 1 && v.Verdict == node.Refused && v.NameIndex < len(ls.names) {
+		public.Name = ls.names[v.NameIndex]
 		public.Reason = fmt.Sprintf("%q is %s", public.Name, public.Reason)
 	}
 	return public
 }
 
 // refusedNames returns the names that the masters refusedNames.
-func (t *lockSpec) refusedNames(votes []node.Vote) string {
-	if len(t.names) == 1 {
+func (ls *lockSpec) refusedNames(votes []node.Vote) string {
+	if len(ls.names) == 1 {
 		return "it"
 	}
 	var names []string
-	for _, v := range t.nodeVotes(votes) {
+	for _, v := range ls.nodeVotes(votes) {
 		if v.Name != "" && !slices.Contains(names, strconv.Quote(v.Name)) {
 			names = append(names, strconv.Quote(v.Name))
 		}
@@ -272,4 +259,30 @@ func isPermanent(res quorum.Result) bool {
 		}
 	}
 	return count > 0 && count > len(res.Votes)-quorum.Size(len(res.Votes))
+}
+
+// causesOf returns the error of ctx, and its cause if that is a different error; nothing if ctx has not ended.
+func causesOf(ctx context.Context) []error {
+	switch err, cause := ctx.Err(), context.Cause(ctx); {
+	case err == nil:
+		return nil
+	case errors.Is(cause, err):
+		return []error{cause}
+	default:
+		return []error{err, cause}
+	}
+}
+
+func withOp(err error, op string) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	other := *e
+	other.Op = op
+	return &other
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }

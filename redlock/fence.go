@@ -26,18 +26,18 @@ func WithFence(g fencing.Guard) Option {
 
 // fenceClaim shows the token of a new lease to the guard, if there is one. The time that this takes counts. If it
 // returns an error, it has rolled the claim back.
-func (t *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
-	if t.config.fence == nil {
+func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
+	if ls.config.fence == nil {
 		return nil
 	}
-	within, cancel := context.WithTimeout(ctx, res.Remaining)
+	checkCtx, cancel := context.WithTimeout(ctx, res.Remaining)
 	defer cancel()
 	checked, aborted := make(chan struct{}), make(chan bool, 1)
 	go func() {
 		select {
 		case <-checked:
 			aborted <- false
-		case <-t.client.closed:
+		case <-ls.client.closed:
 			cancel()
 			claim.ReleaseAsync(0) // now, because a guard that ignores its context can outlive the connections
 			aborted <- true
@@ -46,28 +46,28 @@ func (t *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quo
 	defer func() {
 		close(checked)
 		if <-aborted {
-			err = t.acquireError(nil, ErrClosed)
+			err = ls.acquireError(nil, ErrClosed)
 		} else if err != nil {
 			claim.ReleaseAsync(0)
 		}
 	}()
-	if err := t.checkFence(within, fencing.Token(claim.Token())); err != nil {
-		return t.acquireError(nil, ErrNotFenced, &fenceError{err, t})
+	if err := ls.checkFence(checkCtx, fencing.Token(claim.Token())); err != nil {
+		return ls.acquireError(nil, ErrNotFenced, &fenceError{err, ls})
 	}
-	if res.Remaining = res.Validity - t.client.clock.Since(res.Start); res.Remaining <= 0 {
-		return t.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, t})
+	if res.Remaining = res.Validity - ls.client.clock.Since(res.Start); res.Remaining <= 0 {
+		return ls.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, ls})
 	}
 	return nil
 }
 
 // checkFence checks token under every name of the lock.
-func (t *lockSpec) checkFence(ctx context.Context, token fencing.Token) error {
+func (ls *lockSpec) checkFence(ctx context.Context, token fencing.Token) error {
 	// An interface would also match guards that embed a SQLGuard, and bypass their own Check.
-	if g, ok := t.config.fence.(*fencing.SQLGuard); ok && len(t.names) > 1 {
-		return g.CheckAll(ctx, t.names, token)
+	if g, ok := ls.config.fence.(*fencing.SQLGuard); ok && len(ls.names) > 1 {
+		return g.CheckAll(ctx, ls.names, token)
 	}
-	for _, name := range t.names {
-		if err := t.config.fence.Check(ctx, name, token); err != nil {
+	for _, name := range ls.names {
+		if err := ls.config.fence.Check(ctx, name, token); err != nil {
 			return err
 		}
 	}
@@ -85,6 +85,6 @@ func (e *fenceError) Error() string { return e.err.Error() }
 func (e *fenceError) Unwrap() error { return e.err }
 
 func (e *fenceError) logRetry() {
-	e.spec.client.log.Log(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
+	e.spec.client.config.logs.Log(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
 		slog.String("name", abbreviate(e.spec.name)), slog.Any("error", e.err))
 }

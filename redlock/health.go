@@ -1,191 +1,154 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"log/slog"
-	"sync"
-	"sync/atomic"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-const (
-	// logInterval is the minimum time between two log lines that a master has failed.
-	logInterval = time.Minute
-	// manyFailures in a row get a second log line.
-	manyFailures = 10
-)
-
-// health logs when masters stop voting, and when they vote again.
-type health struct {
-	client *Client
-
-	mu      sync.Mutex
-	masters []nodeState
-	outage  failureStreak // so many masters are ill or silent that there is no quorum
+// NodeHealth is the state of one master. Without the right to use INFO, the fields from ID on are empty.
+type NodeHealth struct {
+	Node       string        // as in NodeVote
+	Err        error         // why there is no usable answer; the fields below are zero then
+	Latency    time.Duration // the time of a round trip
+	Skew       time.Duration // by how much its clock is ahead of yours, to within half of Latency
+	Silent     time.Duration // how long it will not vote, as it may have forgotten locks; see WithRestartGuard
+	Slotted    bool          // it is treated as a cluster: a group needs a hash tag, and the restart guard is off
+	ID         string        // of the server process: if two masters have the same one, they are one server
+	Role       string        // master or slave
+	Mode       string        // standalone, cluster or sentinel
+	Version    string
+	Eviction   string // the eviction policy; only noeviction is safe for locks
+	AppendOnly bool   // it writes an append-only file, so it remembers locks after a restart
+	Detached   bool   // it has replicas but does not need them to write: min-replicas-to-write or min-replicas-max-lag is 0
 }
 
-// nodeState is what is known of one master.
-type nodeState struct {
-	failing         failureStreak // it gives no usable answers
-	quarantined     failureStreak // it answers, but does not vote for a while
-	reachableSince  time.Time     // since when it answers again; zero: it does not, or has never failed
-	unresolvedSince time.Time     // since when nobody has told it how long it must be silent
-}
+// Votes reports whether the master can grant locks now.
+func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Role != "slave" }
 
-func newHealth(c *Client, masters int) *health {
-	return &health{client: c, masters: make([]nodeState, masters)}
-}
-
-// failureStreak is a series of failures. If one begins soon after the last, neither its beginning nor its end is logged,
-// unless it lasts.
-type failureStreak struct {
-	active atomic.Bool // changed only under the mutex of health
-
-	began      time.Time
-	failures   int
-	err        error     // the last
-	logged     bool      // it was logged
-	lastLogged time.Time // when a beginning was last logged
-}
-
-// isRelevant reports whether the answer of master i says something about its health. While the master is well, this costs
-// next to nothing.
-func (h *health) isRelevant(i int, v node.Vote) bool {
-	if m := &h.masters[i]; v.Err == nil && !m.failing.active.Load() && !m.quarantined.active.Load() {
-		return false
-	}
-	return v.Restart == nil && !errors.Is(v.Err, node.ErrQueueFull) && !h.client.isClosed()
-}
-
-// Observe is called for every answer of a master, to an operation of kind k.
-func (h *health) Observe(i int, k node.Kind, v node.Vote) {
-	if !h.isRelevant(i, v) {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	m := &h.masters[i]
-	if answers := v.Err == nil || v.Reason == node.Quarantined; answers != m.reachable() {
-		h.setReachable(i, answers, v.Err)
-	}
+// Health asks every master how it is, and returns the answers in the order of the masters. It takes a few node timeouts
+// at most, and locks nothing. The error is nil if a majority of the masters votes, so that you can acquire locks.
+// Otherwise it matches ErrNoQuorum, ErrClosed or the error of ctx, and says what is wrong with each master.
+//
+// Without the restart guard (WithRestartGuard), every master that answers can vote for this client. If you also set
+// WithMaxTTL, Silent says how clients with the guard see the masters.
+func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
+	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
 	switch {
-	case v.Err != nil && v.Reason != node.Quarantined:
-		if m.failing.record(v.Err) || m.failing.logged && m.failing.failures == manyFailures {
-			h.logNode(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.failing.failures))
-		}
-	case v.Err != nil && (!v.Unresolved || m.resolutionOverdue()):
-		if m.unresolvedSince = (time.Time{}); m.quarantined.record(v.Err) {
-			h.logNode(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
-		}
-	case v.Err == nil && (k == node.Acquire || !h.mayBeQuarantined(m)): // other answers say nothing about its vote
-		h.markVoting(i)
+	case c.config == nil:
+		return nil, invalidError("health", "", "the client was not made by Open or New")
+	case ctx.Err() != nil:
+		return nil, fail(causesOf(ctx)...)
+	case !c.engine.BeginOp():
+		return nil, fail(ErrClosed)
 	}
-	h.updateQuorum()
-}
-
-// setReachable notes that master i answers again, or that it no longer does.
-func (h *health) setReachable(i int, answers bool, err error) {
-	m, now := &h.masters[i], time.Now()
-	e := NodeEvent{Node: h.name(i), Time: now, Err: err}
-	m.reachableSince = time.Time{}
-	if answers {
-		m.reachableSince = now
-		e.Up, e.Err, e.Down, e.Failures = true, nil, now.Sub(m.failing.began), m.failing.failures
+	defer c.engine.EndOp()
+	guard := c.config.guard
+	if !guard.Enabled() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
+		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL)
 	}
-	h.client.emit(context.Background(), func() Event { return e })
-}
-
-// markVoting notes that master i votes.
-func (h *health) markVoting(i int) {
-	m := &h.masters[i]
-	m.reachableSince = time.Time{}
-	n, wasIll, wasSilent := &m.failing, m.failing.end(), m.quarantined.end()
-	if !wasIll {
-		n = &m.quarantined
-	}
-	if wasIll || wasSilent {
-		h.logNode(i, slog.LevelInfo, "redlock: a master votes again", slog.Duration("after", time.Since(n.began)), slog.Int("failures", n.failures))
-	}
-}
-
-// logNode logs something about master i.
-func (h *health) logNode(i int, level slog.Level, message string, attrs ...slog.Attr) {
-	h.client.log.Log(level, message, append([]slog.Attr{slog.String("node", h.name(i))}, attrs...)...)
-}
-
-func (h *health) name(i int) string { return h.client.engine.Nodes()[i].String() }
-
-// reachable reports whether the master gave a usable answer when it was last asked.
-func (m *nodeState) reachable() bool { return !m.failing.active.Load() || !m.reachableSince.IsZero() }
-
-// resolutionOverdue reports whether the master still does not know how long it must be silent. It normally learns this within a
-// moment.
-func (m *nodeState) resolutionOverdue() bool {
-	if m.unresolvedSince.IsZero() {
-		m.unresolvedSince = time.Now()
-	}
-	return time.Since(m.unresolvedSince) > 2*time.Second
-}
-
-// mayBeQuarantined reports whether a master may have restarted so recently that it does not vote yet.
-func (h *health) mayBeQuarantined(m *nodeState) bool {
-	since := m.reachableSince
-	if m.quarantined.active.Load() && m.quarantined.began.After(since) {
-		since = m.quarantined.began
-	}
-	return h.client.config.guardActive() && time.Since(since) < h.client.config.maxTTL
-}
-
-// Failing reports whether master i gives no usable answers.
-func (h *health) Failing(i int) bool { return h.masters[i].failing.active.Load() }
-
-// updateQuorum logs when there is no quorum any more, with the reason of each master, and when there is one again. The caller
-// holds mu.
-func (h *health) updateQuorum() {
-	var missing []any
-	for i := range h.masters {
-		m := &h.masters[i]
-		n := &m.failing
-		if m.quarantined.active.Load() && m.reachable() {
-			n = &m.quarantined
-		}
-		if n.active.Load() {
-			missing = append(missing, slog.Any(h.name(i), n.err))
+	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: c.clock.Now().Wall.UnixMicro()}
+	first, _ := c.engine.Broadcast(ctx, op, c.config.timeout()) // makes the connections, so that they are not measured below
+	for _, v := range first {
+		switch {
+		case v.Server == nil || guard != c.config.guard:
+		case v.Server.Record.Votes():
+			guard.ObserveVote(v) // so that this client does not think that they are new if all of them forget
+		case v.Server.Record.Unresolved():
+			c.engine.ResolveQuarantine() // as the next acquire would do
 		}
 	}
-	up := len(missing) <= len(h.masters)-quorum.Size(len(h.masters))
-	if up != h.outage.active.Load() {
-		return // nothing has changed
+	if guard == c.config.guard && (allNew(first) || slices.ContainsFunc(first, isOverdue)) {
+		c.engine.AwaitQuarantine(ctx, c.config.timeout())
 	}
-	h.client.emit(context.Background(), func() Event { return QuorumEvent{Time: time.Now(), Up: up} })
-	if up {
-		if h.outage.end() {
-			h.client.log.Log(slog.LevelInfo, "redlock: there is a quorum again", slog.Duration("after", time.Since(h.outage.began)))
+	began := time.Now()
+	votes, took := c.engine.Broadcast(ctx, op, c.config.timeout())
+	all, voting := make([]NodeHealth, len(votes)), make([]bool, len(votes))
+	fresh := allNew(votes)
+	for i, v := range votes {
+		all[i] = healthOf(v, began, took[i])
+		if guard == c.config.guard && isOverdue(v) {
+			all[i].Silent = time.Second // an estimate: it votes once the long locks are copied
 		}
-	} else if h.outage.record(nil) {
-		h.client.log.Log(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote", slog.Group("answers", missing...))
+		if fresh { // the first client lets all of them vote
+			all[i].Silent = 0
+		}
+		all[i].describe(c.engine.Nodes()[i])
+		voting[i] = all[i].Votes()
 	}
+	if quorum.HasMajority(voting) {
+		return all, nil
+	}
+	err := &Error{Op: "health", causes: append(causesOf(ctx), ErrNoQuorum)}
+	for i := range all {
+		err.Votes = append(err.Votes, all[i].vote())
+	}
+	return all, err
 }
 
-// record adds a failure. It reports whether to log that the illness has begun.
-func (n *failureStreak) record(err error) (tell bool) {
-	now := time.Now()
-	if !n.active.Load() {
-		n.active.Store(true)
-		n.began, n.failures, n.logged = now, 0, false
+// describe adds the name of n, and what its login has found.
+func (h *NodeHealth) describe(n node.Node) {
+	if server, ok := n.(*redisnode.Node); ok && h.Err == nil {
+		h.Slotted = server.SlotMode() == redisnode.AllSlots
+		if server.SlotMode() == redisnode.SomeSlots { // it happens to own the slot of the probe
+			*h = NodeHealth{Err: redisnode.ErrShard}
+		}
 	}
-	n.failures++
-	n.err = err
-	if n.logged || now.Sub(n.lastLogged) < logInterval {
+	h.Node = n.String()
+}
+
+// vote says whether the master votes, and if not, why.
+func (h *NodeHealth) vote() NodeVote {
+	v := NodeVote{Node: h.Node, Vote: VoteUnknown, Err: h.Err}
+	switch {
+	case h.Votes():
+		v.Vote = VoteGranted
+	case h.Silent > 0:
+		v.Err = fmt.Errorf("does not vote for another %v, because it may have forgotten who holds a lock", h.Silent.Round(time.Millisecond))
+	case h.Err == nil:
+		v.Err = errors.New("is a replica")
+	}
+	return v
+}
+
+// allNew reports whether all masters are new, as in a first deployment.
+func allNew(votes []node.Vote) bool {
+	return !slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Server == nil || !v.Server.Record.IsNew() })
+}
+
+// isOverdue reports whether a master has waited out WithMaxTTL, but its quarantine is still unresolved.
+func isOverdue(v node.Vote) bool {
+	if v.Server == nil || !v.Server.Record.Unresolved() {
 		return false
 	}
-	n.logged, n.lastLogged = true, now
-	return true
+	since, length := v.Server.Record.Quarantine()
+	return v.Server.Time.Sub(since) >= length
 }
 
-// end ends the illness, if there is one. It reports whether to log this.
-func (n *failureStreak) end() (tell bool) { return n.active.Swap(false) && n.logged }
+// healthOf converts the answer of a master that was asked at began.
+func healthOf(v node.Vote, began time.Time, took time.Duration) NodeHealth {
+	if v.Server == nil {
+		return NodeHealth{Err: v.Err}
+	}
+	info := v.Server.Info
+	since, length := v.Server.Record.Quarantine()
+	return NodeHealth{
+		Latency:    took,
+		Skew:       v.Server.Time.Sub(began.Add(took / 2)),
+		Silent:     max(0, min(length, length-v.Server.Time.Sub(since))),
+		ID:         info["run_id"],
+		Role:       info["role"],
+		Mode:       cmp.Or(info["server_mode"], info["redis_mode"]), // Valkey has the first, Redis the second
+		Version:    cmp.Or(info["valkey_version"], info["redis_version"]),
+		Eviction:   info["maxmemory_policy"],
+		AppendOnly: info["aof_enabled"] == "1",
+		Detached:   cmp.Or(info["connected_slaves"], "0") != "0" && info["min_slaves_good_slaves"] == "",
+	}
+}

@@ -2,11 +2,13 @@ package redlock
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/deadline"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
@@ -43,17 +45,15 @@ type Lease struct {
 	workDone chan struct{} // closed when the function in Do has returned; nil if there is none
 	endedAt  time.Time     // when it ended
 
-	// These belong to the agenda, and its mutex guards them.
-	due   time.Time
-	place int
+	entry deadline.Entry[*Lease] // owned by the scheduler
 }
 
 func newLease(c *acquireCall, holder string, claim *quorum.Claim, res quorum.Result) *Lease {
-	t := c.spec
+	ls := c.spec
 	l := &Lease{
 		id:           c.id,
-		spec:         t,
-		client:       t.client,
+		spec:         ls,
+		client:       ls.client,
 		holder:       holder,
 		claim:        claim,
 		acquireStart: res.Start,
@@ -62,10 +62,11 @@ func newLease(c *acquireCall, holder string, claim *quorum.Claim, res quorum.Res
 		start:        res.Start,
 		span:         res.Validity,
 	}
+	l.entry.Value = l
 	scope := newScope(c.ctx, l)
 	scope.Context = context.WithoutCancel(c.ctx)
 	l.ctx, l.cancel = context.WithCancelCause(scope)
-	if t.config.autoExtend != nil && *t.config.autoExtend {
+	if ls.config.autoExtend != nil && *ls.config.autoExtend {
 		l.startRenewing()
 	}
 	return l
@@ -183,8 +184,8 @@ func (l *Lease) StopAutoExtend() {
 //   - the error of ctx if that ends first.
 func (l *Lease) Verify(ctx context.Context) (err error) {
 	l = l.orNone()
-	tell := l.spec.beginCall(ctx, "Verify", l.spec.config.ttl)
-	defer func() { tell(nil, err) }()
+	endCall := l.spec.beginCall(ctx, "Verify", l.spec.config.ttl)
+	defer func() { endCall(nil, err) }()
 	if err := l.beginOp(ctx, "verify"); err != nil {
 		return err
 	}
@@ -260,7 +261,7 @@ func (l *Lease) reschedule() {
 	if l.renewal.auto && !l.renewal.queued {
 		next = min(next, l.renewal.next()-l.client.clock.Since(l.renewal.began))
 	}
-	l.client.scheduler.Move(l, time.Now().Add(next))
+	l.client.scheduler.Move(&l.entry, time.Now().Add(next))
 }
 
 // onDue ends the lease if its deadline has passed, and starts an extension if one is due. It does not wait for the
@@ -285,5 +286,33 @@ func (l *Lease) onDue() {
 	l.mu.Unlock()
 	if due {
 		l.client.renewer.enqueue(l)
+	}
+}
+
+// register adds a new lease to the agenda, and tells the observers of it before any other event of the lease. It returns
+// false if the client was closed meanwhile.
+func (l *Lease) register(c *acquireCall, res quorum.Result) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.client.scheduler.Add(&l.entry, l.start, time.Now().Add(min(res.Remaining, l.firstDue()))) {
+		return false
+	}
+	c.emitAcquired(l, res)
+	return true
+}
+
+// expiryCauses says why the lease's time has run out. Often nobody has answered its extensions. The caller holds mu.
+func (l *Lease) expiryCauses() (votes []node.Vote, causes []error) {
+	why := "its time ran out"
+	if stall := l.client.scheduler.LastStall(); stall >= time.Second {
+		why += fmt.Sprintf(" while this process was paused for %v", stall.Round(time.Millisecond))
+	}
+	switch most := l.spec.config.maxHold; {
+	case most > 0 && l.client.clock.Since(l.acquireStart) >= most:
+		return nil, []error{fmt.Errorf("%w: the maximum hold of %v was reached", ErrLeaseLost, most)}
+	case l.renewal.failures > 0:
+		return l.renewal.lastVotes, []error{fmt.Errorf("%w: %s, and the last %d extensions had failed", ErrLeaseLost, why, l.renewal.failures), ErrNoQuorum}
+	default:
+		return nil, []error{fmt.Errorf("%w: %s", ErrLeaseLost, why)}
 	}
 }

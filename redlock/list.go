@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"slices"
 	"strings"
 
@@ -58,9 +59,9 @@ func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 		return nil, err
 	}
 	var locks []LockInfo
-	surveyor := c.engine.NewBroadcaster(c.config.timeout())
+	broadcaster := c.engine.NewBroadcaster(c.config.timeout())
 	for batch := range slices.Chunk(refs, listBatch) {
-		inUse, err := l.inspect(ctx, surveyor, batch)
+		inUse, err := l.inspect(ctx, broadcaster, batch)
 		if err != nil {
 			return nil, err
 		}
@@ -140,23 +141,23 @@ func (l *listing) scanMaster(ctx context.Context, n node.Node) ([]string, error)
 }
 
 // inspect returns those of the locks that have holders or waiters.
-func (l *listing) inspect(ctx context.Context, surveyor *quorum.Broadcaster, refs []node.LockRef) ([]LockInfo, error) {
+func (l *listing) inspect(ctx context.Context, broadcaster *quorum.Broadcaster, refs []node.LockRef) ([]LockInfo, error) {
 	if !l.client.engine.BeginOp() {
 		return nil, l.newError(ErrClosed)
 	}
 	defer l.client.engine.EndOp()
-	var targets []*lockSpec
+	var specs []*lockSpec
 	var ops []*node.Op
 	for _, ref := range refs {
-		if t, ok := l.newSpec(ref); ok {
-			targets, ops = append(targets, t), append(ops, t.inspectOp())
+		if ls, ok := l.newSpec(ref); ok {
+			specs, ops = append(specs, ls), append(ops, ls.inspectOp())
 		}
 	}
 	var locks []LockInfo
-	for i, votes := range surveyor.Broadcast(ctx, ops) {
+	for i, votes := range broadcaster.Broadcast(ctx, ops) {
 		l.recordOutage(votes)
-		if s := targets[i].statusOf(votes); len(s.Holders) > 0 || s.Waiting > 0 {
-			locks = append(locks, LockInfo{Status: *s, Kind: kindOf(targets[i].primitive)})
+		if s := specs[i].statusOf(votes); len(s.Holders) > 0 || s.Waiting > 0 {
+			locks = append(locks, LockInfo{Status: *s, Kind: kindOf(specs[i].primitive)})
 		}
 	}
 	return locks, l.interrupted(ctx)
@@ -165,11 +166,11 @@ func (l *listing) inspect(ctx context.Context, surveyor *quorum.Broadcaster, ref
 // newSpec returns a target for inspection only, or false if the name is invalid. It ignores the client's lock options,
 // some of which are invalid for some kinds.
 func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
-	t := &lockSpec{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
+	ls := &lockSpec{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
 	if ref.Primitive == node.Semaphore {
-		t.permits = MaxPermits
+		ls.permits = MaxPermits
 	}
-	return t, t.setKeys(0, ref.Name) == nil
+	return ls, ls.setKeys(0, ref.Name) == nil
 }
 
 // recordOutage sets l.outage unless a majority has answered. WRONGTYPE counts as an answer: the key is not a lock.
@@ -210,4 +211,27 @@ func kindOf(p node.Primitive) Kind {
 	default:
 		return KindRWMutex
 	}
+}
+
+// namePattern is a pattern for lock names, as documented at [Client.List].
+type namePattern string
+
+func (p namePattern) isValid() bool {
+	_, err := path.Match(string(p), "")
+	return err == nil
+}
+
+func (p namePattern) matches(name string) bool {
+	// Wildcards in path.Match stop at slashes, so replace those with a code point that Unicode reserves for internal use.
+	const slash = "\uFDD0"
+	ok, _ := path.Match(strings.ReplaceAll(string(p), "/", slash), strings.ReplaceAll(name, "/", slash))
+	return ok
+}
+
+// literalPrefix returns a prefix of every name that matches.
+func (p namePattern) literalPrefix() string {
+	if i := strings.IndexAny(string(p), `*?[\`); i >= 0 {
+		return string(p[:i])
+	}
+	return string(p)
 }

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -70,6 +71,37 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 // acceptable. It does not show a malformed URL, as there may be a password in it.
 func Open(urls []string, opts ...ClientOption) (*Client, error) {
 	return open(&env.Settings{URLs: urls}, opts)
+}
+
+// OpenEnv is [Open] with settings from the environment. REDLOCK_NODES has the masters' addresses, separated by commas
+// or white space. All other variables are optional: docs/operations.md lists them. The command redlock reads the same
+// variables. opts win over the environment.
+//
+// White space around a value is removed, and an empty value counts as none. So for keys without a prefix, use
+// WithKeyPrefix("").
+//
+// The error matches ErrInvalid if a variable is not acceptable, and in the cases of Open. It names the variable, and
+// never shows a password.
+func OpenEnv(opts ...ClientOption) (*Client, error) {
+	s := env.Settings{Prefix: defaultPrefix}
+	if err := s.Read(); err != nil {
+		return nil, invalidError("open", "", "%v", err)
+	}
+	if len(s.URLs) == 0 {
+		return nil, invalidError("open", "", "no masters: set %s to their URLs, separated by commas", env.Nodes)
+	}
+	return openSettings(&s, opts...)
+}
+
+// openSettings applies s, and then opts.
+func openSettings(s *env.Settings, opts ...ClientOption) (*Client, error) {
+	fromEnv := []ClientOption{
+		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, defaultLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
+	}
+	if s.RestartGuard != env.Auto {
+		fromEnv = append(fromEnv, WithRestartGuard(s.RestartGuard == env.On))
+	}
+	return open(s, append(fromEnv, opts...))
 }
 
 func open(s *env.Settings, opts []ClientOption) (*Client, error) {
@@ -157,20 +189,20 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 	return newClient(config, nodes, drift.System{}, slotted), nil
 }
 
-func (s nodeSpec) open(i int, fleet *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
+func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
 	switch {
 	case s.Sentinel != nil || s.Cluster != nil:
 		client := s.NewClient(timeout)
 		viaClient, _ := nodeSpecOf(client)
-		n := viaClient.open(i, fleet, timeout)
+		n := viaClient.open(i, servers, timeout)
 		n.Own(client)
 		return n
 	case s.isSlotted():
-		return fleet.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
+		return servers.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
 	case s.usesSentinel():
-		return fleet.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
+		return servers.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
 	default:
-		return fleet.Open(s.Server.Addr, s.Server, timeout)
+		return servers.Open(s.Server.Addr, s.Server, timeout)
 	}
 }
 

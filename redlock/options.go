@@ -5,19 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"math/rand/v2"
-	"os"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/drift"
-	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
 // Limits and defaults of the settings.
@@ -59,40 +50,6 @@ type Option interface {
 	applyLock(c *lockConfig)
 }
 
-type clientConfig struct {
-	rand            drift.Rand
-	lock            lockConfig
-	prefix          string
-	driftFactor     float64
-	nodeTimeout     time.Duration            // 0: depends on the TTL
-	guarded         *bool                    // from WithRestartGuard; nil: on if there are enough masters
-	guard           *node.RestartGuard       // from setGuard
-	servers         redisnode.ServerRegistry // from connect
-	warnedUnguarded sync.Map                 // the reasons that warnUnguarded has logged
-	warnedLong      sync.Once                // for warnLong
-	maxTTL          time.Duration            // 0: the guard is off
-	label           string
-	logger          *slog.Logger // nil: slog.Default()
-	observers       []Observer
-	callHook        callHook // nil: none
-	problem
-}
-
-type lockConfig struct {
-	ttl        time.Duration
-	wait       time.Duration // 0: no limit
-	retry      RetryPolicy
-	autoExtend *bool         // nil: not set
-	interval   time.Duration // 0: a third of the TTL
-	maxHold    time.Duration // 0: no limit
-	minHold    time.Duration // 0: none
-	fair       bool
-	fenceIdle  time.Duration // 0: for ever
-	fence      fencing.Guard // nil: none
-	timeout    time.Duration // of one round; from complete
-	problem
-}
-
 type lockOption func(c *lockConfig)
 
 func (o lockOption) applyLock(c *lockConfig)     { o(c) }
@@ -108,33 +65,6 @@ func durationOption(option string, d time.Duration, field func(c *lockConfig) *t
 		c.rejectOutOfRange(option, d)
 		*field(c) = d
 	})
-}
-
-// checkDuration says why a duration is not acceptable, or returns "".
-func checkDuration(option string, d time.Duration) string {
-	switch {
-	case d < MinDuration:
-		return fmt.Sprintf("%s(%v) is too short, the minimum is %v (a number without a unit means nanoseconds)", option, d, MinDuration)
-	case d > MaxDuration:
-		return fmt.Sprintf("%s(%v) is too long, the maximum is %v", option, d, MaxDuration)
-	}
-	return ""
-}
-
-// problem is the first mistake in some settings, or "".
-type problem string
-
-func (p *problem) reject(text string) {
-	if *p == "" {
-		*p = problem(text)
-	}
-}
-
-// rejectOutOfRange refuses a duration that is not acceptable. 0 is, as it stands for the default.
-func (p *problem) rejectOutOfRange(option string, d time.Duration) {
-	if d != 0 {
-		p.reject(checkDuration(option, d))
-	}
 }
 
 // WithTTL sets how long a lock stays taken if nobody extends it. So this is how long others wait after its holder has
@@ -251,16 +181,6 @@ func WithLabel(label string) ClientOption {
 	})
 }
 
-// defaultLabel is the default label.
-func defaultLabel() string {
-	pid := "pid " + strconv.Itoa(os.Getpid())
-	host, err := os.Hostname()
-	if err != nil || len(host) > maxLabelLen-len(pid)-len(" ()") {
-		return pid
-	}
-	return host + " (" + pid + ")"
-}
-
 // WithLogger sets the logger for events that no caller gets as an error:
 //
 //   - a master does not vote (and why), or votes again. If that changes often, it is logged once a minute.
@@ -276,65 +196,75 @@ func WithLogger(l *slog.Logger) ClientOption {
 	return clientOption(func(c *clientConfig) { c.logger = l })
 }
 
-// currentLogger returns the current logger.
-func (c *clientConfig) currentLogger() *slog.Logger { return cmp.Or(c.logger, slog.Default()) }
-
-// newClientConfig applies opts to the defaults, and checks whether the result fits together and to the number of
-// masters.
-func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, error) {
-	c := &clientConfig{rand: rand.Int64N,
-		lock:        lockConfig{ttl: defaultTTL, fenceIdle: defaultFenceIdle},
-		prefix:      defaultPrefix,
-		driftFactor: defaultDriftFactor,
-		label:       defaultLabel(),
-	}
-	for _, o := range opts {
-		if o != nil {
-			o.applyClient(c)
-		}
-	}
-	c.reject(c.completeGuard(nodes))
-	check := c.lock
-	c.reject(check.complete(c))
-	if c.problem != "" {
-		return nil, invalidError(op, "", "%s", c.problem)
-	}
-	return c, nil
+// WithRestartGuard sets whether a master that may have forgotten its locks stops voting until they have ended. That is
+// a master that has restarted, was flushed, or was a replica until now. Without the guard somebody else could get a
+// lock that is held. Default: on if there are three masters or more. It is refused for a single master, as only the
+// others know how long its locks last: see WithMaxTTL.
+//
+// When you start a new set of masters, all of them vote at once. Turn the guard off in tests that flush their masters.
+//
+// The guard is off for a master that denies INFO or reports no run_id. It is off for all masters if one of them is a
+// cluster, or turns out to check hash slots, as many managed services do. The log says so. Behind a proxy that shards
+// keys without checking slots, turn it off yourself.
+func WithRestartGuard(on bool) ClientOption {
+	return clientOption(func(c *clientConfig) { c.guarded = &on })
 }
 
-// timeout is the node timeout of the client.
-func (c *clientConfig) timeout() time.Duration {
-	if c.nodeTimeout != 0 {
-		return c.nodeTimeout
-	}
-	return min(c.lock.ttl/10, maxNodeTimeout)
+// WithMaxTTL bounds the quarantine of a restarted master; it does not limit any TTL. Default 1 min.
+//
+// A master that may have lost locks does not vote until those that last up to d have ended. The other masters know when
+// that is; if too few of them do, it waits for d. A lock that lasts longer, by its TTL or [WithMinHold], is copied from
+// the other masters instead, and blocks only its own name. It can be granted twice if no master that knows it replies
+// at that time. The log warns of such locks, once.
+func WithMaxTTL(d time.Duration) ClientOption {
+	return clientOption(func(c *clientConfig) {
+		c.rejectOutOfRange("WithMaxTTL", d)
+		c.maxTTL = d
+	})
 }
 
-// complete fills in what depends on other settings. It returns what is wrong with them, or "".
-func (c *lockConfig) complete(client *clientConfig) string {
-	c.retry = c.retry.withDefaults()
-	c.timeout = client.timeout()
-	if client.nodeTimeout == 0 {
-		c.timeout = min(c.timeout, c.ttl/3)
-	}
-	c.ttl = c.ttl.Truncate(time.Millisecond) // as Redis gets it; the validity must not be longer
-	interval := c.interval
-	if interval == 0 {
-		interval = c.ttl / 3
-	}
-	lasts := c.ttl - drift.Allowance(c.ttl, client.driftFactor)
+// RetryPolicy says how Acquire tries again while somebody else holds the lock. Fields that are 0 have their default.
+//
+// Acquire tries earlier if the lock is released or its TTL ends. If others are ahead in line, it tries less often, up
+// to MaxDelay.
+type RetryPolicy struct {
+	Attempts   int           // maximum number of attempts; 0: no limit
+	Delay      time.Duration // time between two attempts; default 200 ms
+	Jitter     time.Duration // the delay varies by up to ± this; default half of Delay, at most Delay
+	Multiplier float64       // the delay is multiplied by this after every attempt; default 1
+	MaxDelay   time.Duration // the delay does not grow beyond this; default 5 s, or Delay if that is longer
+}
+
+// problem says what is not acceptable, or returns "".
+func (p RetryPolicy) problem() string {
+	filled := p.withDefaults()
 	switch {
-	case c.problem != "":
-		return string(c.problem)
-	case c.maxHold > 0 && c.minHold > c.maxHold:
-		return fmt.Sprintf("a minimum hold of %v is longer than the maximum hold of %v", c.minHold, c.maxHold)
-	case interval >= c.ttl:
-		return fmt.Sprintf("an extend interval of %v is too long for a TTL of %v", interval, c.ttl)
-	case c.timeout >= lasts:
-		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v", c.timeout, c.ttl, lasts)
-	case interval+c.timeout >= lasts:
-		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, of which you can use %v", interval, c.timeout, c.ttl, lasts)
+	case p.Attempts < 0:
+		return fmt.Sprintf("WithRetry: Attempts is %d, the minimum is 0 (no limit)", p.Attempts)
+	case p.Delay != 0 && (p.Delay < time.Millisecond || p.Delay > MaxDuration):
+		return fmt.Sprintf("WithRetry: Delay is %v, it must be between 1ms and %v (a number without a unit means nanoseconds)", p.Delay, MaxDuration)
+	case p.Jitter < 0 || p.Jitter > filled.Delay:
+		return fmt.Sprintf("WithRetry: Jitter is %v, it must be between 0 and Delay, which is %v", p.Jitter, filled.Delay)
+	case math.IsNaN(p.Multiplier) || p.Multiplier != 0 && p.Multiplier < 1:
+		return fmt.Sprintf("WithRetry: Multiplier is %v, the minimum is 1", p.Multiplier)
+	case p.MaxDelay != 0 && (p.MaxDelay < filled.Delay || p.MaxDelay > MaxDuration):
+		return fmt.Sprintf("WithRetry: MaxDelay is %v, it must be between Delay, which is %v, and %v", p.MaxDelay, filled.Delay, MaxDuration)
 	}
-	c.interval = interval
 	return ""
+}
+
+func (p RetryPolicy) withDefaults() RetryPolicy {
+	if p.Delay == 0 {
+		p.Delay = defaultRetryDelay
+	}
+	if p.Jitter == 0 {
+		p.Jitter = p.Delay / 2
+	}
+	if p.Multiplier == 0 {
+		p.Multiplier = 1
+	}
+	if p.MaxDelay == 0 {
+		p.MaxDelay = max(defaultMaxDelay, p.Delay)
+	}
+	return p
 }

@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
 )
 
 // Release frees the lock and ends the lease. It works even if ctx has ended, and ignores its deadline. With
@@ -24,8 +29,8 @@ import (
 // that first. A client runs 512 releases at a time, and more have to wait.
 func (l *Lease) Release(ctx context.Context) (err error) {
 	l = l.orNone()
-	tell := l.spec.beginCall(ctx, "Release", l.spec.config.ttl)
-	defer func() { tell(nil, err) }()
+	endCall := l.spec.beginCall(ctx, "Release", l.spec.config.ttl)
+	defer func() { endCall(nil, err) }()
 	ctx = context.WithoutCancel(ctx)
 	if err := l.beginOp(ctx, "release"); err != nil {
 		return err
@@ -77,24 +82,90 @@ func (l *Lease) remainingMinHold() time.Duration {
 	return max(0, l.spec.config.minHold-(l.client.clock.Since(l.acquireStart)-l.acquireTook))
 }
 
-// releaseAtShutdown releases the lock for Shutdown. It waits for answers until ctx ends. If the lease was lost before,
-// this is no error.
-func (l *Lease) releaseAtShutdown(ctx context.Context) error {
-	if err := l.beginOp(ctx, "release"); err != nil {
-		if !l.endAndReleaseAsync(nil, ErrClosed) {
-			return nil
-		}
-		l.emit(func(a Acquisition, now time.Time) Event {
-			return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
-		})
-		return err
+// markLost ends the lease because it is lost, and logs this.
+func (l *Lease) markLost(votes []node.Vote, causes ...error) {
+	if l.client.engine.BeginOp() { // so that Shutdown waits until observers and the log know
+		defer l.client.engine.EndOp()
 	}
-	defer l.endOp()
-	if !l.end(nil, ErrClosed) {
+	if l.endAndReleaseAsync(votes, causes...) {
+		l.emit(func(a Acquisition, now time.Time) Event {
+			return LossEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: l.endErr}
+		})
+		l.client.config.logs.Log(slog.LevelWarn, "redlock: lease lost", slog.String("name", abbreviate(l.spec.name)), slog.String("reason", strings.TrimPrefix(l.endErr.detail(), ErrLeaseLost.Error()+": ")))
+	}
+}
+
+// endAndReleaseAsync ends the lease, and then frees what is left of the lock, without waiting for this. It returns false if the
+// lease was already over.
+func (l *Lease) endAndReleaseAsync(votes []node.Vote, causes ...error) bool {
+	if !l.client.engine.BeginOp() { // before the context ends, as the code that this wakes may close the client
+		return l.end(votes, causes...) // the client is closed, so nothing can be sent
+	}
+	if !l.end(votes, causes...) {
+		l.client.engine.EndOp()
+		return false
+	}
+	go func() {
+		l.opSem <- struct{}{} // an operation that is under way ends within the node timeout
+		l.claim.ReleaseAsync(l.remainingMinHold())
+		l.endOp()
+	}()
+	return true
+}
+
+// end ends the lease for these causes. votes are the masters' answers, if they were asked. It returns false if the
+// lease was already over.
+func (l *Lease) end(votes []node.Vote, causes ...error) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.endErr != nil {
+		return false
+	}
+	l.endErr = &Error{Op: "hold", Name: l.spec.name, Votes: l.spec.nodeVotes(votes), causes: causes}
+	l.endedAt, l.renewal.auto = time.Now(), false
+	l.cancel(l.endErr) // under mu, so that the context has ended as soon as the lease is over
+	l.client.scheduler.Remove(&l.entry)
+	return true
+}
+
+// checkHeld returns an error if the lease is over. It looks at the clock first, as the deadline may have passed since.
+func (l *Lease) checkHeld(op string) error {
+	if l.Validity() == 0 {
+		l.onDue()
+	}
+	return l.endedError(op)
+}
+
+// endedError returns an error if the lease is over, otherwise nil.
+func (l *Lease) endedError(op string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.endErr == nil {
 		return nil
 	}
-	if err := l.releaseClaim(ctx); !errors.Is(err, ErrLeaseLost) {
+	return l.endedErrorLocked(op)
+}
+
+// endedErrorLocked returns the error of op on a lease that is over. The caller holds mu.
+func (l *Lease) endedErrorLocked(op string) error {
+	err := *l.endErr
+	err.Op = op
+	return &err
+}
+
+// handleFailedRound returns the error of a round that was not won. If the round shows that the lock is lost, it ends the lease.
+func (l *Lease) handleFailedRound(ctx context.Context, op string, res quorum.Result) error {
+	if res.Refuted() {
+		l.markLost(res.Votes, fmt.Errorf("%w: most masters have lost %s", ErrLeaseLost, l.spec.refusedNames(res.Votes)))
+	} else if res.Interrupted {
+		return l.roundError(op, res, causesOf(ctx)...)
+	}
+	if err := l.checkHeld(op); err != nil {
 		return err
 	}
-	return nil
+	return l.roundError(op, res, ErrNoQuorum)
+}
+
+func (l *Lease) roundError(op string, res quorum.Result, causes ...error) *Error {
+	return &Error{Op: op, Name: l.spec.name, Votes: l.spec.nodeVotes(res.Votes), causes: causes}
 }

@@ -48,8 +48,8 @@ func (s rwLocker) Inspect(ctx context.Context) (*Status, error) { return s.spec.
 // the next extension tells the others. Otherwise the error is that of Lease.Extend. It matches ErrInvalid, and nothing
 // has changed, if l is not a writer's lease of this lock and client.
 func (rw *RWMutex) Downgrade(ctx context.Context, l *Lease) (err error) {
-	tell := rw.writer.beginCall(ctx, "Downgrade", rw.writer.config.ttl)
-	defer func() { tell(nil, err) }()
+	endCall := rw.writer.beginCall(ctx, "Downgrade", rw.writer.config.ttl)
+	defer func() { endCall(nil, err) }()
 	switch {
 	case rw.writer.err != nil:
 		return rw.writer.err

@@ -24,11 +24,11 @@ type Semaphore struct{ spec lockSpec }
 // Otherwise your permit is idle while you wait for the mutex.
 func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore {
 	s := new(Semaphore)
-	t := &s.spec
-	t.init(c, node.Semaphore, []string{name}, opts)
-	t.permits = permits
-	if t.err == nil && (permits < 1 || permits > MaxPermits) {
-		t.err = invalidError("acquire", name, "the semaphore has %d permits, it must be 1 to %d", permits, MaxPermits)
+	ls := &s.spec
+	ls.init(c, node.Semaphore, []string{name}, opts)
+	ls.permits = permits
+	if ls.err == nil && (permits < 1 || permits > MaxPermits) {
+		ls.err = invalidError("acquire", name, "the semaphore has %d permits, it must be 1 to %d", permits, MaxPermits)
 	}
 	return s
 }

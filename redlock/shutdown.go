@@ -3,6 +3,10 @@ package redlock
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -118,5 +122,111 @@ func (c *Client) flushEvents() {
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	c.observers.flush(ctx)
-	c.log.lines.Flush(ctx)
+	c.config.logs.Flush(ctx)
+}
+
+// releaseAtShutdown releases the lock for Shutdown. It waits for answers until ctx ends. If the lease was lost before,
+// this is no error.
+func (l *Lease) releaseAtShutdown(ctx context.Context) error {
+	if err := l.beginOp(ctx, "release"); err != nil {
+		if !l.endAndReleaseAsync(nil, ErrClosed) {
+			return nil
+		}
+		l.emit(func(a Acquisition, now time.Time) Event {
+			return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
+		})
+		return err
+	}
+	defer l.endOp()
+	if !l.end(nil, ErrClosed) {
+		return nil
+	}
+	if err := l.releaseClaim(ctx); !errors.Is(err, ErrLeaseLost) {
+		return err
+	}
+	return nil
+}
+
+// cancelWork ends the context of the function that runs under the lease. It returns a channel that is closed when the
+// function has returned, or nil if there is no function. The lease goes on. If the function itself calls Shutdown with
+// its own context, it does not wait for itself.
+func (l *Lease) cancelWork(closing context.Context) (returned <-chan struct{}) {
+	for s := scopeOf(closing); s != nil; s = s.outer {
+		if s.lease == l {
+			return nil
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.workDone != nil {
+		l.cancel(&Error{Op: "hold", Name: l.spec.name, causes: []error{ErrClosed}})
+	}
+	return l.workDone
+}
+
+// awaitWork waits until the function under the lease has returned and released the lock. If ctx ends first, the lock stays
+// taken until its TTL has passed.
+func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
+	select {
+	case <-returned:
+		return nil
+	case <-ctx.Done():
+	}
+	select {
+	case <-returned: // takes precedence if both are ready
+		return nil
+	default:
+	}
+	err := &Error{Op: "release", Name: l.spec.name, causes: causesOf(ctx)}
+	if !l.end(nil, ErrClosed) {
+		err.reason = "the lease has ended, but its function or its release has not returned"
+		return err
+	}
+	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.LongestTTL())
+	l.emit(func(a Acquisition, now time.Time) Event {
+		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
+	})
+	return err
+}
+
+// pendingWork tracks what Shutdown must account for after a lease has ended and left the agenda.
+type pendingWork struct {
+	mu       sync.Mutex          // acquired after Lease.mu
+	running  map[*Lease]struct{} // leases whose Do has not returned
+	failures []error             // of calls to Release that failed during Shutdown
+}
+
+func (p *pendingWork) add(l *Lease) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running[l] = struct{}{}
+}
+
+func (p *pendingWork) remove(l *Lease) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.running, l)
+}
+
+// appendRunning appends the running leases that held does not contain yet.
+func (p *pendingWork) appendRunning(held []*Lease) []*Lease {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	ended := maps.Clone(p.running)
+	for _, l := range held {
+		delete(ended, l)
+	}
+	return slices.AppendSeq(held, maps.Keys(ended))
+}
+
+func (p *pendingWork) recordFailure(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failures = append(p.failures, err)
+}
+
+func (p *pendingWork) failedReleases() []error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.failures)
 }

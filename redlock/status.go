@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,29 +58,29 @@ type NodeStatus struct {
 }
 
 // inspect asks all masters who holds the lock. If they were asked, it returns a status, even with an error.
-func (t *lockSpec) inspect(ctx context.Context) (*Status, error) {
-	votes, err := t.broadcast(ctx, t.inspectOp())
+func (ls *lockSpec) inspect(ctx context.Context) (*Status, error) {
+	votes, err := ls.broadcast(ctx, ls.inspectOp())
 	if votes == nil {
 		return nil, err
 	}
-	return t.statusOf(votes), err
+	return ls.statusOf(votes), err
 }
 
-func (t *lockSpec) inspectOp() *node.Op {
-	return &node.Op{Kind: node.Inspect, Primitive: t.primitive, Keys: t.keys, Permits: t.permits}
+func (ls *lockSpec) inspectOp() *node.Op {
+	return &node.Op{Kind: node.Inspect, Primitive: ls.primitive, Keys: ls.keys, Permits: ls.permits}
 }
 
 // statusOf merges the masters' replies to inspectOp.
-func (t *lockSpec) statusOf(votes []node.Vote) *Status {
-	s := &Status{Name: t.name, State: StateFree, Nodes: make([]NodeStatus, len(votes))}
+func (ls *lockSpec) statusOf(votes []node.Vote) *Status {
+	s := &Status{Name: ls.name, State: StateFree, Nodes: make([]NodeStatus, len(votes))}
 	sightings := map[string][]Holder{}
 	for i, v := range votes {
-		s.Nodes[i] = NodeStatus{Node: t.client.engine.Nodes()[i].String(), Err: v.Err}
+		s.Nodes[i] = NodeStatus{Node: ls.client.engine.Nodes()[i].String(), Err: v.Err}
 		if v.View == nil {
 			continue
 		}
 		s.Waiting, s.Token = max(s.Waiting, v.View.Waiting), max(s.Token, fencing.Token(v.View.Number))
-		s.Nodes[i].Holders = t.holders(v.View.Holds)
+		s.Nodes[i].Holders = ls.holders(v.View.Holds)
 		for _, h := range s.Nodes[i].Holders {
 			sightings[h.ID] = append(sightings[h.ID], h)
 		}
@@ -99,13 +98,13 @@ func (t *lockSpec) statusOf(votes []node.Vote) *Status {
 }
 
 // broadcast asks all masters and returns their answers. It returns none if they could not be asked.
-func (t *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, error) {
+func (ls *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, error) {
 	verb := op.Kind.String()
-	if err := t.beginOp(ctx); err != nil {
+	if err := ls.beginOp(ctx); err != nil {
 		return nil, withOp(err, verb)
 	}
-	defer t.client.engine.EndOp()
-	votes, _ := t.client.engine.Broadcast(ctx, op, t.config.timeout)
+	defer ls.client.engine.EndOp()
+	votes, _ := ls.client.engine.Broadcast(ctx, op, ls.config.timeout)
 	answered := make([]bool, len(votes))
 	for i, v := range votes {
 		answered[i] = v.Verdict != node.Unknown
@@ -113,11 +112,11 @@ func (t *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, err
 	if quorum.HasMajority(answered) {
 		return votes, nil
 	}
-	return votes, &Error{Op: verb, Name: t.name, Votes: t.nodeVotes(votes), causes: append(causesOf(ctx), ErrNoQuorum)}
+	return votes, &Error{Op: verb, Name: ls.name, Votes: ls.nodeVotes(votes), causes: append(causesOf(ctx), ErrNoQuorum)}
 }
 
 // holders converts what one master says for the user. A holder of several names of a group appears once.
-func (t *lockSpec) holders(holds []node.Hold) (public []Holder) {
+func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 	for _, hold := range holds {
 		id := node.PublicID(hold.Holder)
 		i := slices.IndexFunc(public, func(h Holder) bool { return h.ID == id })
@@ -127,7 +126,7 @@ func (t *lockSpec) holders(holds []node.Hold) (public []Holder) {
 			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer, Released: released, Nodes: 1})
 		}
 		h := &public[i]
-		h.Names = append(h.Names, t.names[hold.NameIndex])
+		h.Names = append(h.Names, ls.names[hold.NameIndex])
 		if h.TTL = max(h.TTL, hold.TTL); hold.TTL < 0 {
 			h.TTL = hold.TTL
 		}
@@ -177,14 +176,14 @@ func holderStartTime(holder string) time.Time {
 }
 
 // forceRelease takes the lock away from a holder, on all masters.
-func (t *lockSpec) forceRelease(ctx context.Context, id string) error {
-	views, err := t.broadcast(ctx, t.inspectOp())
+func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {
+	views, err := ls.broadcast(ctx, ls.inspectOp())
 	if views == nil {
 		return withOp(err, "release")
 	}
 	if holds := holdsOf(id, views); len(holds) > 0 {
 		for _, hold := range holds {
-			if err := t.releaseHold(ctx, hold); err != nil {
+			if err := ls.releaseHold(ctx, hold); err != nil {
 				return err
 			}
 		}
@@ -193,7 +192,7 @@ func (t *lockSpec) forceRelease(ctx context.Context, id string) error {
 	if err != nil { // a master that did not answer may know the holder
 		return withOp(err, "release")
 	}
-	return &Error{Op: "release", Name: t.name, causes: []error{ErrReleased}, reason: fmt.Sprintf("no master knows the holder %q", id)}
+	return &Error{Op: "release", Name: ls.name, causes: []error{ErrReleased}, reason: fmt.Sprintf("no master knows the holder %q", id)}
 }
 
 // holdsOf returns the distinct forms in which the masters know a holder. They differ if some have missed a downgrade or
@@ -213,24 +212,14 @@ func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
 	return holds
 }
 
-func (t *lockSpec) releaseHold(ctx context.Context, hold node.Hold) error {
-	op := &node.Op{Kind: node.Release, Primitive: t.primitive, Keys: t.keys, Permits: t.permits, Slot: -1, Holder: hold.Holder}
-	if t.primitive == node.Writer && !hold.Writer {
+func (ls *lockSpec) releaseHold(ctx context.Context, hold node.Hold) error {
+	op := &node.Op{Kind: node.Release, Primitive: ls.primitive, Keys: ls.keys, Permits: ls.permits, Slot: -1, Holder: hold.Holder}
+	if ls.primitive == node.Writer && !hold.Writer {
 		op.Primitive = node.Reader
 	}
 	// The lock may be long for its holder, even if this client has no restart guard. Clusters have no index.
-	op.Guard, op.Long = t.client.config.guard, !t.client.slotted
-	op.TombstoneTTL, op.ForceTombstone = max(t.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
-	_, err := t.broadcast(ctx, op)
+	op.Guard, op.Long = ls.client.config.guard, !ls.client.slotted
+	op.TombstoneTTL, op.ForceTombstone = max(ls.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
+	_, err := ls.broadcast(ctx, op)
 	return err
-}
-
-func withOp(err error, op string) error {
-	e, ok := errors.AsType[*Error](err)
-	if !ok {
-		return err
-	}
-	other := *e
-	other.Op = op
-	return &other
 }

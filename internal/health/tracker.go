@@ -1,0 +1,211 @@
+// Package health derives the state of the masters and of the quorum from ordinary replies. It sends nothing itself.
+package health
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+const (
+	// logInterval is the minimum time between two log lines that a master has failed.
+	logInterval = time.Minute
+	// manyFailures in a row get a second log line.
+	manyFailures = 10
+)
+
+// Config configures a [Tracker]. All functions are required. They may run under the tracker's mutex and must not block.
+type Config struct {
+	Nodes       []string      // names of the masters
+	MaxTTL      time.Duration // how long a restarted master may be quarantined
+	GuardActive func() bool   // reports whether restarted masters are quarantined
+	Closed      func() bool   // reports whether the client is closed, after which replies are ignored
+	Log         func(level slog.Level, message string, attrs ...slog.Attr)
+	OnNode      func(Change)
+	OnQuorum    func(up bool)
+}
+
+// Change reports that a master has failed or recovered. It converts to redlock.NodeEvent, which documents the fields.
+type Change struct {
+	Node     string
+	Time     time.Time
+	Up       bool
+	Err      error
+	Down     time.Duration
+	Failures int
+}
+
+// Tracker reports when masters stop and resume voting. It is safe for concurrent use.
+type Tracker struct {
+	config Config
+
+	mu      sync.Mutex // acquired before any lock that the functions in config take
+	masters []nodeState
+	outage  failureStreak // too many masters are failing or quarantined for a quorum
+}
+
+// New returns a tracker that considers all masters healthy.
+func New(config Config) *Tracker {
+	return &Tracker{config: config, masters: make([]nodeState, len(config.Nodes))}
+}
+
+// nodeState is what is known of one master.
+type nodeState struct {
+	failing         failureStreak // it gives no usable answers
+	quarantined     failureStreak // it answers, but does not vote for a while
+	reachableSince  time.Time     // since when it answers again; zero: it does not, or has never failed
+	unresolvedSince time.Time     // since when nobody has told it how long it must be silent
+}
+
+// failureStreak is a series of failures. If one begins soon after the last, neither its beginning nor its end is logged,
+// unless it lasts.
+type failureStreak struct {
+	active atomic.Bool // changed only under the mutex of health
+
+	began      time.Time
+	failures   int
+	err        error     // the last
+	logged     bool      // it was logged
+	lastLogged time.Time // when a beginning was last logged
+}
+
+// isRelevant reports whether the answer of master i says something about its health. While the master is well, this costs
+// next to nothing.
+func (t *Tracker) isRelevant(i int, v node.Vote) bool {
+	if m := &t.masters[i]; v.Err == nil && !m.failing.active.Load() && !m.quarantined.active.Load() {
+		return false
+	}
+	return v.Restart == nil && !errors.Is(v.Err, node.ErrQueueFull) && !t.config.Closed()
+}
+
+// Observe is called for every answer of a master, to an operation of kind k.
+func (t *Tracker) Observe(i int, k node.Kind, v node.Vote) {
+	if !t.isRelevant(i, v) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m := &t.masters[i]
+	if reachable := v.Err == nil || v.Reason == node.Quarantined; reachable != m.reachable() {
+		t.setReachable(i, reachable, v.Err)
+	}
+	switch {
+	case v.Err != nil && v.Reason != node.Quarantined:
+		if m.failing.record(v.Err) || m.failing.logged && m.failing.failures == manyFailures {
+			t.logNode(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.failing.failures))
+		}
+	case v.Err != nil && (!v.Unresolved || m.resolutionOverdue()):
+		if m.unresolvedSince = (time.Time{}); m.quarantined.record(v.Err) {
+			t.logNode(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
+		}
+	case v.Err == nil && (k == node.Acquire || !t.mayBeQuarantined(m)): // other answers say nothing about its vote
+		t.markVoting(i)
+	}
+	t.updateQuorum()
+}
+
+// setReachable notes that master i answers again, or that it no longer does.
+func (t *Tracker) setReachable(i int, reachable bool, err error) {
+	m, now := &t.masters[i], time.Now()
+	change := Change{Node: t.config.Nodes[i], Time: now, Err: err}
+	m.reachableSince = time.Time{}
+	if reachable {
+		m.reachableSince = now
+		change.Up, change.Err, change.Down, change.Failures = true, nil, now.Sub(m.failing.began), m.failing.failures
+	}
+	t.config.OnNode(change)
+}
+
+// markVoting notes that master i votes.
+func (t *Tracker) markVoting(i int) {
+	m := &t.masters[i]
+	m.reachableSince = time.Time{}
+	s, wasFailing, wasQuarantined := &m.failing, m.failing.end(), m.quarantined.end()
+	if !wasFailing {
+		s = &m.quarantined
+	}
+	if wasFailing || wasQuarantined {
+		t.logNode(i, slog.LevelInfo, "redlock: a master votes again", slog.Duration("after", time.Since(s.began)), slog.Int("failures", s.failures))
+	}
+}
+
+// logNode logs something about master i.
+func (t *Tracker) logNode(i int, level slog.Level, message string, attrs ...slog.Attr) {
+	t.config.Log(level, message, append([]slog.Attr{slog.String("node", t.config.Nodes[i])}, attrs...)...)
+}
+
+// reachable reports whether the master gave a usable answer when it was last asked.
+func (m *nodeState) reachable() bool { return !m.failing.active.Load() || !m.reachableSince.IsZero() }
+
+// resolutionOverdue reports whether the master still does not know how long it must be silent. It normally learns this within a
+// moment.
+func (m *nodeState) resolutionOverdue() bool {
+	if m.unresolvedSince.IsZero() {
+		m.unresolvedSince = time.Now()
+	}
+	return time.Since(m.unresolvedSince) > 2*time.Second
+}
+
+// mayBeQuarantined reports whether a master may have restarted so recently that it does not vote yet.
+func (t *Tracker) mayBeQuarantined(m *nodeState) bool {
+	since := m.reachableSince
+	if m.quarantined.active.Load() && m.quarantined.began.After(since) {
+		since = m.quarantined.began
+	}
+	return t.config.GuardActive() && time.Since(since) < t.config.MaxTTL
+}
+
+// Failing reports whether master i gives no usable answers.
+func (t *Tracker) Failing(i int) bool { return t.masters[i].failing.active.Load() }
+
+// updateQuorum logs when there is no quorum any more, with the reason of each master, and when there is one again. The caller
+// holds mu.
+func (t *Tracker) updateQuorum() {
+	var missing []any
+	for i := range t.masters {
+		m := &t.masters[i]
+		s := &m.failing
+		if m.quarantined.active.Load() && m.reachable() {
+			s = &m.quarantined
+		}
+		if s.active.Load() {
+			missing = append(missing, slog.Any(t.config.Nodes[i], s.err))
+		}
+	}
+	up := len(missing) <= len(t.masters)-quorum.Size(len(t.masters))
+	if up != t.outage.active.Load() {
+		return // nothing has changed
+	}
+	t.config.OnQuorum(up)
+	if up {
+		if t.outage.end() {
+			t.config.Log(slog.LevelInfo, "redlock: there is a quorum again", slog.Duration("after", time.Since(t.outage.began)))
+		}
+	} else if t.outage.record(nil) {
+		t.config.Log(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote", slog.Group("answers", missing...))
+	}
+}
+
+// record adds a failure. It reports whether to log that the illness has begun.
+func (s *failureStreak) record(err error) (shouldLog bool) {
+	now := time.Now()
+	if !s.active.Load() {
+		s.active.Store(true)
+		s.began, s.failures, s.logged = now, 0, false
+	}
+	s.failures++
+	s.err = err
+	if s.logged || now.Sub(s.lastLogged) < logInterval {
+		return false
+	}
+	s.logged, s.lastLogged = true, now
+	return true
+}
+
+// end ends the illness, if there is one. It reports whether to log this.
+func (s *failureStreak) end() (shouldLog bool) { return s.active.Swap(false) && s.logged }

@@ -1,0 +1,217 @@
+package redlock
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/dispatch"
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/redisnode"
+)
+
+type clientConfig struct {
+	rand            drift.Rand
+	lock            lockConfig
+	prefix          string
+	driftFactor     float64
+	nodeTimeout     time.Duration            // 0: depends on the TTL
+	guarded         *bool                    // from WithRestartGuard; nil: on if there are enough masters
+	guard           *node.RestartGuard       // from setGuard
+	servers         redisnode.ServerRegistry // from connect
+	warnedUnguarded sync.Map                 // the reasons that warnUnguarded has logged
+	warnedLong      sync.Once                // for warnLong
+	maxTTL          time.Duration            // 0: the guard is off
+	label           string
+	logger          *slog.Logger     // nil: slog.Default()
+	logs            *dispatch.Logger // the queue in front of logger; every log line goes through it
+	observers       []Observer
+	callHook        callHook // nil: none
+	problem
+}
+
+type lockConfig struct {
+	ttl        time.Duration
+	wait       time.Duration // 0: no limit
+	retry      RetryPolicy
+	autoExtend *bool         // nil: not set
+	interval   time.Duration // 0: a third of the TTL
+	maxHold    time.Duration // 0: no limit
+	minHold    time.Duration // 0: none
+	fair       bool
+	fenceIdle  time.Duration // 0: for ever
+	fence      fencing.Guard // nil: none
+	timeout    time.Duration // of one round; from complete
+	problem
+}
+
+// newClientConfig applies opts to the defaults, and checks whether the result fits together and to the number of
+// masters.
+func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, error) {
+	c := &clientConfig{
+		rand:        rand.Int64N,
+		lock:        lockConfig{ttl: defaultTTL, fenceIdle: defaultFenceIdle},
+		prefix:      defaultPrefix,
+		driftFactor: defaultDriftFactor,
+		label:       defaultLabel(),
+	}
+	c.logs = dispatch.NewLogger(c.currentLogger)
+	for _, o := range opts {
+		if o != nil {
+			o.applyClient(c)
+		}
+	}
+	c.reject(c.completeGuard(nodes))
+	check := c.lock
+	c.reject(check.complete(c))
+	if c.problem != "" {
+		return nil, invalidError(op, "", "%s", c.problem)
+	}
+	return c, nil
+}
+
+// defaultLabel is the default label.
+func defaultLabel() string {
+	pid := "pid " + strconv.Itoa(os.Getpid())
+	host, err := os.Hostname()
+	if err != nil || len(host) > maxLabelLen-len(pid)-len(" ()") {
+		return pid
+	}
+	return host + " (" + pid + ")"
+}
+
+// currentLogger returns the current logger.
+func (c *clientConfig) currentLogger() *slog.Logger { return cmp.Or(c.logger, slog.Default()) }
+
+// timeout is the node timeout of the client.
+func (c *clientConfig) timeout() time.Duration {
+	if c.nodeTimeout != 0 {
+		return c.nodeTimeout
+	}
+	return min(c.lock.ttl/10, maxNodeTimeout)
+}
+
+// complete fills in what depends on other settings. It returns what is wrong with them, or "".
+func (c *lockConfig) complete(client *clientConfig) string {
+	c.retry = c.retry.withDefaults()
+	c.timeout = client.timeout()
+	if client.nodeTimeout == 0 {
+		c.timeout = min(c.timeout, c.ttl/3)
+	}
+	c.ttl = c.ttl.Truncate(time.Millisecond) // as Redis gets it; the validity must not be longer
+	interval := c.interval
+	if interval == 0 {
+		interval = c.ttl / 3
+	}
+	lasts := c.ttl - drift.Allowance(c.ttl, client.driftFactor)
+	switch {
+	case c.problem != "":
+		return string(c.problem)
+	case c.maxHold > 0 && c.minHold > c.maxHold:
+		return fmt.Sprintf("a minimum hold of %v is longer than the maximum hold of %v", c.minHold, c.maxHold)
+	case interval >= c.ttl:
+		return fmt.Sprintf("an extend interval of %v is too long for a TTL of %v", interval, c.ttl)
+	case c.timeout >= lasts:
+		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v", c.timeout, c.ttl, lasts)
+	case interval+c.timeout >= lasts:
+		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, of which you can use %v", interval, c.timeout, c.ttl, lasts)
+	}
+	c.interval = interval
+	return ""
+}
+
+// problem is the first mistake in some settings, or "".
+type problem string
+
+func (p *problem) reject(text string) {
+	if *p == "" {
+		*p = problem(text)
+	}
+}
+
+// rejectOutOfRange refuses a duration that is not acceptable. 0 is, as it stands for the default.
+func (p *problem) rejectOutOfRange(option string, d time.Duration) {
+	if d != 0 {
+		p.reject(checkDuration(option, d))
+	}
+}
+
+// checkDuration says why a duration is not acceptable, or returns "".
+func checkDuration(option string, d time.Duration) string {
+	switch {
+	case d < MinDuration:
+		return fmt.Sprintf("%s(%v) is too short, the minimum is %v (a number without a unit means nanoseconds)", option, d, MinDuration)
+	case d > MaxDuration:
+		return fmt.Sprintf("%s(%v) is too long, the maximum is %v", option, d, MaxDuration)
+	}
+	return ""
+}
+
+// minGuardedNodes is the number of masters from which the restart guard is on by default. With fewer, one master that does
+// not vote would be an outage.
+const minGuardedNodes = 3
+
+const guardOffMessage = "redlock: the restart guard is off, because "
+
+// isGuarded reports whether the restart guard is on for this number of masters.
+func (c *clientConfig) isGuarded(nodes int) bool {
+	if c.guarded != nil {
+		return *c.guarded
+	}
+	return nodes >= minGuardedNodes
+}
+
+// completeGuard fills in the default of WithMaxTTL. It returns what is wrong with the settings, or "".
+func (c *clientConfig) completeGuard(nodes int) string {
+	if !c.isGuarded(nodes) {
+		return ""
+	}
+	if c.maxTTL == 0 {
+		c.maxTTL = defaultMaxTTL
+	}
+	if nodes == 1 {
+		return "WithRestartGuard(true) needs more than one master: only the others know what one has forgotten"
+	}
+	return ""
+}
+
+// setGuard makes the restart guard. If it is off, it asks nothing of the masters. lag is how long a master that a
+// Sentinel has replaced may still grant locks.
+func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
+	var maxTTL time.Duration
+	switch {
+	case !c.isGuarded(nodes):
+	case slotted:
+		c.logs.Log(slog.LevelWarn, guardOffMessage+redisnode.ErrSlots.Error())
+	default:
+		maxTTL = c.maxTTL + lag
+	}
+	c.guard = node.NewRestartGuard(c.prefix, maxTTL)
+}
+
+// warnIfLong warns, once, if a lock lasts too long for the restart guard.
+func (c *clientConfig) warnIfLong(lasts time.Duration) {
+	if c.guardActive() && lasts > c.maxTTL {
+		c.warnedLong.Do(func() {
+			c.logs.Log(slog.LevelWarn, "redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice",
+				slog.Duration("lasts", lasts), slog.Duration("maxTTL", c.maxTTL))
+		})
+	}
+}
+
+// guardActive reports whether the restart guard is on, and no master has turned out to check hash slots.
+func (c *clientConfig) guardActive() bool { return c.guard.Enabled() && !c.servers.FoundSlots() }
+
+// warnUnguarded warns, once for each reason, that the restart guard cannot work.
+func (c *clientConfig) warnUnguarded(n *redisnode.Node, reason error) {
+	if _, logged := c.warnedUnguarded.LoadOrStore(reason, true); !logged {
+		c.logs.Log(slog.LevelWarn, guardOffMessage+reason.Error(), slog.String("node", n.String()))
+	}
+}

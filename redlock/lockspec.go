@@ -1,0 +1,125 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/redquorum/locks/internal/hashslot"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// lockSpec is the part that all kinds of locks share: what to lock, and how.
+type lockSpec struct {
+	client    *Client
+	primitive node.Primitive
+	name      string // as in Lease.Name
+	names     []string
+	keys      []node.Keys // the keys of the names
+	permits   int         // of a semaphore
+	config    lockConfig
+	err       error // what is wrong with the names or options; the first call returns it
+}
+
+// init fills ls for a new lock. names must be sorted and different. If something is wrong with them or the options, the
+// first call returns the error.
+func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
+	if c == nil || c.config == nil {
+		ls.err = invalidError("acquire", strings.Join(names, ","), "the client was not made by Open or New; for tests fakelock.New makes one")
+		return
+	}
+	ls.client, ls.primitive, ls.name, ls.names, ls.config = c, p, strings.Join(names, ","), names, c.config.lock
+	for _, o := range opts {
+		if o != nil {
+			o.applyLock(&ls.config)
+		}
+	}
+	problem := ls.config.complete(c.config)
+	c.config.warnIfLong(max(ls.config.ttl, ls.config.minHold))
+	ls.keys = make([]node.Keys, len(names))
+	for i, name := range names {
+		if ls.err = ls.setKeys(i, name); ls.err != nil {
+			return
+		}
+	}
+	switch {
+	case problem != "":
+		ls.err = invalidError("acquire", ls.name, "%s", problem)
+	case p != node.Mutex && ls.config.minHold > 0:
+		ls.err = invalidError("acquire", ls.name, "WithMinHold(%v) is for mutexes and groups only, this is a %v", ls.config.minHold, p)
+	case p != node.Mutex && p != node.Writer && ls.config.fence != nil:
+		ls.err = invalidError("acquire", ls.name, "WithFence is for mutexes, groups and writers, whose tokens are in order; this is a %v: give it WithFence(nil)", p)
+	}
+}
+
+// setKeys sets the keys of name i.
+func (ls *lockSpec) setKeys(i int, name string) error {
+	switch {
+	case name == "":
+		return invalidError("acquire", name, "the name is empty")
+	case len(name) > MaxNameLen:
+		return invalidError("acquire", name[:32]+"…", "the name has %d bytes, the maximum is %d", len(name), MaxNameLen)
+	}
+	keys, err := node.NewKeys(ls.client.config.prefix, name)
+	if err != nil {
+		return invalidError("acquire", name, "%v", err)
+	}
+	if ls.primitive != node.Mutex {
+		keys = keys.For(ls.primitive)
+	}
+	ls.keys[i] = keys
+	if ls.client.slotted && hashslot.Of(ls.keys[i].Lock) != hashslot.Of(ls.keys[0].Lock) {
+		return invalidError("acquire", ls.name, "%q and %q are in different slots of a cluster: give the names a common hash tag, as in {orders}:1", ls.names[0], name)
+	}
+	return nil
+}
+
+// request returns what all attempts of a call have in common.
+func (ls *lockSpec) request() quorum.Request {
+	return quorum.Request{
+		Primitive:    ls.primitive,
+		Keys:         ls.keys,
+		Permits:      ls.permits,
+		TTL:          ls.config.ttl,
+		MinHold:      ls.config.minHold,
+		FenceIdleTTL: ls.config.fenceIdle,
+		Timeout:      ls.config.timeout,
+		Fair:         ls.isFair(),
+	}
+}
+
+// isFair reports whether the lock is granted strictly in order.
+func (ls *lockSpec) isFair() bool { return ls.config.fair || ls.primitive != node.Mutex }
+
+// beginOp enters the engine. It returns an error if no attempt can be made.
+func (ls *lockSpec) beginOp(ctx context.Context) error {
+	switch {
+	case ls.err != nil:
+		return ls.validationError()
+	case ls.client == nil:
+		return invalidError("acquire", "", "the lock was not made by a client: use client.Mutex(name), for example")
+	case ls.client.isClosed():
+		return ls.acquireError(nil, ErrClosed)
+	case ctx.Err() != nil:
+		return ls.acquireError(nil, causesOf(ctx)...)
+	case !ls.client.engine.BeginOp():
+		return ls.acquireError(nil, ErrClosed)
+	}
+	return nil
+}
+
+// validationError returns what is wrong with the lock. If it is the name, the error matches ErrInvalidName.
+func (ls *lockSpec) validationError() error {
+	e, ok := errors.AsType[*Error](ls.err)
+	if !ok || !slices.ContainsFunc(ls.names, ls.isInvalidName) {
+		return ls.err
+	}
+	return &Error{Op: e.Op, Name: e.Name, causes: []error{ErrInvalidName}, reason: e.reason}
+}
+
+func (ls *lockSpec) isInvalidName(name string) bool {
+	_, err := node.NewKeys(ls.client.config.prefix, name)
+	return name == "" || len(name) > MaxNameLen || err != nil
+}

@@ -1,0 +1,115 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/waitq"
+)
+
+// A try that keeps meeting new competitors retries beyond its deadline, within both of these limits.
+const (
+	maxContestedAttempts = 12
+	maxContestedTimeouts = 20 // node timeouts since the call
+)
+
+// tryAcquire makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
+// callers could leave a free lock (I9).
+func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
+	c := ls.beginAcquire(ctx, "TryAcquire")
+	if err := ls.beginOp(ctx); err != nil {
+		c.end(nil, err)
+		return nil, err
+	}
+	defer ls.client.engine.EndOp()
+	defer func() { c.end(lease, err) }()
+	var deadline time.Time
+	seen := holderSet{}
+	for attempt := 1; ; attempt++ {
+		lease, res, err := ls.attempt(ctx, &c, nil)
+		switch {
+		case lease != nil || err != nil:
+			return lease, err
+		case res.Interrupted:
+			return nil, ls.interruptedError(ctx, ctx, res)
+		case ls.isFinal(res, seen):
+			return nil, ls.attemptError(res)
+		case attempt == 1:
+			deadline = ls.splitDeadline(c.began, res)
+		}
+		until := deadline
+		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
+			until = c.began.Add(maxContestedTimeouts * ls.config.timeout)
+		}
+		delay := min(waitq.TryDelay(attempt, res, ls.client.config.rand), time.Until(until)-res.RoundTrip)
+		if delay <= 0 {
+			return nil, ls.tryTimeoutError(res)
+		}
+		if !ls.client.sleep(ctx, delay) {
+			return nil, ls.interruptedError(ctx, ctx, res)
+		}
+	}
+}
+
+// holderSet has the holders that refusals have named. Every attempt has a new holder id, so a new name indicates a live
+// competitor, and a repeated one a lease or a leftover.
+type holderSet map[string]bool
+
+// add adds the holders that votes name. It reports whether there are new ones, whose rollback would leave a quorum free.
+func (s holderSet) add(votes []node.Vote) (contested bool) {
+	var competitors []string
+	winnable := 0
+	for _, v := range votes {
+		if v.Verdict == node.Unknown || v.Reason == node.Held && s[v.Holder] {
+			continue
+		}
+		winnable++
+		if v.Reason == node.Held {
+			competitors = append(competitors, v.Holder)
+		}
+	}
+	for _, holder := range competitors {
+		s[holder] = true
+	}
+	return len(competitors) > 0 && winnable >= quorum.Size(len(votes))
+}
+
+// tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence of
+// waiters; anything else is undecided.
+func (ls *lockSpec) tryTimeoutError(last quorum.Result) error {
+	if ls.isFair() {
+		return ls.acquireError(last.Votes, ErrUndecided)
+	}
+	return ls.attemptError(last)
+}
+
+// isFinal reports whether a try ends with the failed attempt res. seen has the holders that it met before.
+func (ls *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
+	if res.Split() {
+		return false
+	}
+	if res.Unreachable() || res.Late {
+		return true
+	}
+	votes := slices.Clone(res.Votes)
+	for i, v := range votes {
+		switch {
+		case v.Reason == node.Ahead && !ls.isFair(): // only a brief reservation, for a waiter that may be gone
+			votes[i].Reason = 0
+		case v.Shared && ls.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
+			votes[i].Shared = seen[v.Holder]
+		}
+	}
+	return quorum.Taken(votes)
+}
+
+// splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.
+func (ls *lockSpec) splitDeadline(began time.Time, first quorum.Result) time.Time {
+	if slices.ContainsFunc(first.Votes, func(v node.Vote) bool { return v.Verdict == node.Unknown }) {
+		return time.Now().Add(2 * ls.config.timeout) // a competitor may wait a whole timeout for that master
+	}
+	return began.Add(ls.config.timeout)
+}

@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/internal/waitq"
 )
 
-// acquire makes attempts until one succeeds, ctx or the wait ends, no attempts are left, or no attempt can help.
+// acquire retries until an attempt succeeds, a limit is reached, or an error is permanent.
 func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 	c := ls.beginAcquire(ctx, "Acquire")
 	if err := ls.beginOp(ctx); err != nil {
@@ -22,7 +22,7 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 		return nil, err
 	}
 	defer ls.client.engine.EndOp()
-	defer func() { c.end(lease, err) }() // before Leave, so that Shutdown waits until the observers know
+	defer func() { c.end(lease, err) }() // before EndOp, so that Shutdown waits for the event
 	if ls.blockedBy(ownLeases(ctx), nil) {
 		return nil, ls.acquireError(nil, ErrWouldDeadlock, ErrNotAcquired)
 	}
@@ -43,7 +43,7 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 		switch {
 		case lease != nil || err != nil:
 			return lease, err
-		case res.Interrupted: // ctx has ended or the client is closed, so there is no next turn
+		case res.Interrupted: // canceled or closed, so TakeTurn ends the loop
 		case isPermanent(res):
 			return nil, ls.attemptError(res)
 		case ls.blockedBy(ownLeases(ctx), res.Votes):
@@ -63,9 +63,8 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 	return nil, failure
 }
 
-// attempt makes one attempt for c, and for w unless that is nil. It ends when waiting ends. If the attempt was lost, it
-// returns neither a lease nor an error. It repeats an attempt that failed on stale connections, or on masters that are
-// about to leave quarantine.
+// attempt makes one attempt for c; w is nil if c does not wait. A lost vote yields neither a lease nor an error. The
+// attempt is repeated if it failed on stale connections, or on masters that are about to leave quarantine.
 func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	lease, res, err := ls.attemptOnce(waitCtx, c, w)
 	if ls.client.engine.Reconnect(res) {
@@ -84,7 +83,7 @@ func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Wa
 	return ls.attemptOnce(waitCtx, c, w)
 }
 
-// attemptOnce makes an attempt with a new holder id.
+// attemptOnce makes an attempt with a new holder ID.
 func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
 	if err != nil {
@@ -113,13 +112,13 @@ func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *wait
 		w.Acquired()
 	}
 	if !lease.register(c, res) { // the client was closed meanwhile
-		claim.ReleaseAsync(0) // without a minimum hold, as nobody has held the lock
+		claim.ReleaseAsync(0) // no minimum hold: the caller never had the lease
 		return nil, res, ls.acquireError(nil, ErrClosed)
 	}
 	return lease, res, nil
 }
 
-// attemptError returns the error of an attempt that was attemptError.
+// attemptError returns the error for a lost vote.
 func (ls *lockSpec) attemptError(res quorum.Result, more ...error) error {
 	e := ls.acquireError(res.Votes, append([]error{errorClass(res)}, more...)...)
 	switch {
@@ -131,10 +130,9 @@ func (ls *lockSpec) attemptError(res quorum.Result, more ...error) error {
 	return e
 }
 
-// interruptedError returns the error of a wait that was ended by the client, the context or WithWait. It has the class and the
-// votes of res, which is the last attempt that was decided. If there was none because time ran out, the masters were
-// too slow, and their answers so far give the class. If the call was cancelled before it knew anything, the error has
-// no class.
+// interruptedError returns the error of a wait that was ended by Shutdown, ctx or WithWait. Its class and votes come
+// from res, the last decided attempt. If the wait timed out before any decision, the masters were too slow, and their
+// replies so far give the class. A call that was canceled before any decision has no class.
 func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Result) *Error {
 	var cause []error
 	switch {
@@ -155,27 +153,30 @@ func (ls *lockSpec) acquireError(votes []node.Vote, causes ...error) *Error {
 	return &Error{Op: "acquire", Name: ls.name, Votes: ls.nodeVotes(votes), causes: causes}
 }
 
-// acquireCall is a acquireCall of Acquire, TryAcquire or Resume that has not returned yet.
+// acquireCall is the state of one call of Acquire, TryAcquire or Resume.
 type acquireCall struct {
 	spec     *lockSpec
 	ctx      context.Context // the caller's context, with the values that observers need
 	id       int64           // of the acquisition
 	began    time.Time
-	waiting  bool             // the observers know that the call waits
-	position int              // place in line when it began to wait; 0: not known, or it did not wait
+	waiting  bool             // the WaitEvent was emitted
+	position int              // initial queue position; 0 if unknown or it did not wait
 	replaces *quorum.Detached // nil unless the call is Resume
 	endCall  func(l *Lease, err error)
 }
 
 func (ls *lockSpec) beginAcquire(ctx context.Context, method string) acquireCall {
-	c := acquireCall{spec: ls, ctx: ctx, id: rand.Int64(), began: time.Now(), endCall: ls.beginCall(ctx, method, ls.config.ttl)}
+	c := acquireCall{
+		spec: ls, ctx: ctx, id: rand.Int64(), began: time.Now(),
+		endCall: ls.beginCall(ctx, method, ls.config.ttl),
+	}
 	if ls.client != nil {
 		c.ctx = ls.client.observers.captureValues(ctx)
 	}
 	return c
 }
 
-// end tells the observers that the call has failed. Of a success they know already.
+// end completes the call hook and emits a failure. Lease.register has already emitted a success.
 func (c *acquireCall) end(l *Lease, err error) {
 	c.endCall(l, err)
 	if err == nil {
@@ -188,7 +189,10 @@ func (c *acquireCall) end(l *Lease, err error) {
 		err = c.spec.acquireError(nil, context.DeadlineExceeded) // every WaitEvent needs an AcquireEvent to end it
 	}
 	c.emit(func(a Acquisition, now time.Time) Event {
-		e := AcquireEvent{Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position, Resumed: c.replaces != nil, Err: err}
+		e := AcquireEvent{
+			Acquisition: a, Time: now, Took: now.Sub(c.began), Position: c.position,
+			Resumed: c.replaces != nil, Err: err,
+		}
 		if failure, ok := errors.AsType[*Error](err); ok {
 			e.Votes = failure.Votes
 		}
@@ -202,7 +206,6 @@ func (c *acquireCall) isProvisional(err error) bool {
 		errors.Is(err, context.DeadlineExceeded) && !isTaken(err)
 }
 
-// emitAcquired tells the observers that l was acquired by a round with this result.
 func (c *acquireCall) emitAcquired(l *Lease, res quorum.Result) {
 	c.emit(func(a Acquisition, now time.Time) Event {
 		return AcquireEvent{
@@ -212,7 +215,7 @@ func (c *acquireCall) emitAcquired(l *Lease, res quorum.Result) {
 	})
 }
 
-// recordWait stores the first place in line that is known. The first time it tells the observers that the call recordWait.
+// recordWait keeps the first known queue position, and emits the call's only WaitEvent.
 func (c *acquireCall) recordWait(position int) {
 	if c.position == 0 {
 		c.position = position

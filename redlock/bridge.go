@@ -67,7 +67,7 @@ func WithWitness(began func(ctx context.Context, c witness.Call) (ended func(l *
 // callHook is called when a call begins. The function that it returns is called when the call ends.
 type callHook = func(ctx context.Context, c witness.Call) (ended func(l *Lease, err error))
 
-// beginCall tells the witness, if there is one, that a call begins. ttl is that of the lease.
+// beginCall invokes the call hook, if any, and returns the function to call with the result.
 func (ls *lockSpec) beginCall(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
 	if ls.client == nil || ls.client.config == nil || ls.client.config.callHook == nil {
 		return ignoreResult

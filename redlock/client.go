@@ -15,6 +15,8 @@ import (
 	"github.com/redquorum/locks/internal/waitq"
 )
 
+// Client acquires locks on a fixed set of masters. Create one per process with [Open], [OpenEnv] or [New], share it
+// among all locks, and end it with [Client.Close] or [Client.Shutdown]. It is safe for concurrent use.
 type Client struct {
 	config  *clientConfig
 	engine  *quorum.Engine
@@ -74,7 +76,8 @@ func (c *Client) warnSettings(warnings []env.Warning) {
 	}
 }
 
-// Nodes returns the names of the masters, as in NodeVote and NodeEvent, in their order. It asks none of them, and does not fail.
+// Nodes returns the names of the masters, as used in [NodeVote] and [NodeEvent], in the configured order. It does no
+// I/O.
 func (c *Client) Nodes() []string {
 	if c.config == nil {
 		return nil
@@ -89,7 +92,8 @@ func (c *Client) Nodes() []string {
 // warnNoPubSub logs once that a master cannot deliver wake-ups, unless the log already says that it is failing.
 func (c *Client) warnNoPubSub(master int, channel string, err error) {
 	if !c.health.Failing(master) && !c.warnedNoPubSub.Swap(true) {
-		c.config.logs.Log(slog.LevelWarn, "redlock: a master sends no messages, so waiting for locks takes longer; logged once",
+		c.config.logs.Log(slog.LevelWarn,
+			"redlock: a master sends no messages, so waiting for locks takes longer; logged once",
 			slog.String("node", c.Nodes()[master]), slog.String("channel", channel), slog.Any("error", err))
 	}
 }
@@ -103,7 +107,7 @@ func (c *Client) isClosed() bool {
 	}
 }
 
-// sleep waits for d. It returns false if ctx has ended or the client was closed first.
+// sleep waits for d. It returns false if ctx is done or the client is closed first.
 func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -46,14 +46,13 @@ type lockConfig struct {
 	maxHold    time.Duration // 0: no limit
 	minHold    time.Duration // 0: none
 	fair       bool
-	fenceIdle  time.Duration // 0: for ever
+	fenceIdle  time.Duration // 0: forever
 	fence      fencing.Guard // nil: none
 	timeout    time.Duration // of one round; from complete
 	problem
 }
 
-// newClientConfig applies opts to the defaults, and checks whether the result fits together and to the number of
-// masters.
+// newClientConfig applies opts to the defaults and validates the result for the given number of masters.
 func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, error) {
 	c := &clientConfig{
 		rand:        rand.Int64N,
@@ -77,7 +76,6 @@ func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, 
 	return c, nil
 }
 
-// defaultLabel is the default label.
 func defaultLabel() string {
 	pid := "pid " + strconv.Itoa(os.Getpid())
 	host, err := os.Hostname()
@@ -87,7 +85,6 @@ func defaultLabel() string {
 	return host + " (" + pid + ")"
 }
 
-// currentLogger returns the current logger.
 func (c *clientConfig) currentLogger() *slog.Logger { return cmp.Or(c.logger, slog.Default()) }
 
 // timeout is the node timeout of the client.
@@ -98,7 +95,7 @@ func (c *clientConfig) timeout() time.Duration {
 	return min(c.lock.ttl/10, maxNodeTimeout)
 }
 
-// complete fills in what depends on other settings. It returns what is wrong with them, or "".
+// complete derives the dependent settings. It returns a validation message, or "".
 func (c *lockConfig) complete(client *clientConfig) string {
 	c.retry = c.retry.withDefaults()
 	c.timeout = client.timeout()
@@ -119,15 +116,17 @@ func (c *lockConfig) complete(client *clientConfig) string {
 	case interval >= c.ttl:
 		return fmt.Sprintf("an extend interval of %v is too long for a TTL of %v", interval, c.ttl)
 	case c.timeout >= lasts:
-		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v", c.timeout, c.ttl, lasts)
+		return fmt.Sprintf("a node timeout of %v is too long for a TTL of %v, of which you can use %v",
+			c.timeout, c.ttl, lasts)
 	case interval+c.timeout >= lasts:
-		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, of which you can use %v", interval, c.timeout, c.ttl, lasts)
+		return fmt.Sprintf("an extend interval of %v and a node timeout of %v are together too long for a TTL of %v, "+
+			"of which you can use %v", interval, c.timeout, c.ttl, lasts)
 	}
 	c.interval = interval
 	return ""
 }
 
-// problem is the first mistake in some settings, or "".
+// problem is the first validation message of a configuration, or "".
 type problem string
 
 func (p *problem) reject(text string) {
@@ -136,26 +135,27 @@ func (p *problem) reject(text string) {
 	}
 }
 
-// rejectOutOfRange refuses a duration that is not acceptable. 0 is, as it stands for the default.
+// rejectOutOfRange validates d, allowing 0 for the default.
 func (p *problem) rejectOutOfRange(option string, d time.Duration) {
 	if d != 0 {
 		p.reject(checkDuration(option, d))
 	}
 }
 
-// checkDuration says why a duration is not acceptable, or returns "".
+// checkDuration returns a validation message if d is out of range, or "".
 func checkDuration(option string, d time.Duration) string {
 	switch {
 	case d < MinDuration:
-		return fmt.Sprintf("%s(%v) is too short, the minimum is %v (a number without a unit means nanoseconds)", option, d, MinDuration)
+		return fmt.Sprintf("%s(%v) is too short, the minimum is %v (a number without a unit means nanoseconds)",
+			option, d, MinDuration)
 	case d > MaxDuration:
 		return fmt.Sprintf("%s(%v) is too long, the maximum is %v", option, d, MaxDuration)
 	}
 	return ""
 }
 
-// minGuardedNodes is the number of masters from which the restart guard is on by default. With fewer, one master that does
-// not vote would be an outage.
+// minGuardedNodes is the fewest masters for which the restart guard is on by default. With fewer, one quarantine would
+// be an outage.
 const minGuardedNodes = 3
 
 const guardOffMessage = "redlock: the restart guard is off, because "
@@ -168,7 +168,7 @@ func (c *clientConfig) isGuarded(nodes int) bool {
 	return nodes >= minGuardedNodes
 }
 
-// completeGuard fills in the default of WithMaxTTL. It returns what is wrong with the settings, or "".
+// completeGuard applies the default of WithMaxTTL. It returns a validation message, or "".
 func (c *clientConfig) completeGuard(nodes int) string {
 	if !c.isGuarded(nodes) {
 		return ""
@@ -182,8 +182,8 @@ func (c *clientConfig) completeGuard(nodes int) string {
 	return ""
 }
 
-// setGuard makes the restart guard. If it is off, it asks nothing of the masters. lag is how long a master that a
-// Sentinel has replaced may still grant locks.
+// setGuard creates the restart guard, which is inert if disabled. lag is how long a master that Sentinel has replaced
+// may still grant locks.
 func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 	var maxTTL time.Duration
 	switch {
@@ -200,7 +200,8 @@ func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
 func (c *clientConfig) warnIfLong(lasts time.Duration) {
 	if c.guardActive() && lasts > c.maxTTL {
 		c.warnedLong.Do(func() {
-			c.logs.Log(slog.LevelWarn, "redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice",
+			c.logs.Log(slog.LevelWarn, "redlock: a lock lasts longer than WithMaxTTL; "+
+				"if a majority of the masters restarts at once, it may be granted twice",
 				slog.Duration("lasts", lasts), slog.Duration("maxTTL", c.maxTTL))
 		})
 	}

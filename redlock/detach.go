@@ -116,7 +116,8 @@ func (ls *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
 	case holderErr != nil || ttlErr != nil || d.Holder == "" || d.TTL <= 0:
 		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is malformed")
 	case formatHandle(d, ls.keys) != handle:
-		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is for another name or key prefix, or is corrupted")
+		return quorum.Detached{}, invalidError("resume", ls.name,
+			"the handle is for another name or key prefix, or is corrupted")
 	}
 	return d, nil
 }

@@ -12,32 +12,31 @@ import (
 	"github.com/redquorum/locks/internal/waitq"
 )
 
-// Locker is a lock that can be acquired, such as *Mutex, *Group, *Semaphore, or a side of an RWMutex.
+// Locker is a lock that [Do], [TryDo] and [Lead] can acquire. [Mutex], [Group], [Semaphore] and both sides of an
+// [RWMutex] implement it.
 type Locker interface {
-	// Acquire waits for the lock until ctx ends or a limit of the lock's own is reached.
+	// Acquire blocks until it holds the lock, ctx is done, or a limit of the lock is reached.
 	Acquire(ctx context.Context) (*Lease, error)
-	// TryAcquire does not wait. The error matches ErrNotAcquired if somebody else holds the lock.
+	// TryAcquire does not wait. The error matches ErrNotAcquired if the lock is taken.
 	TryAcquire(ctx context.Context) (*Lease, error)
 }
 
-// Do acquires l, runs fn, and releases the lock, even if fn panics. While fn runs, the lease extends itself, unless you
-// have set WithAutoExtend(false).
+// Do acquires l, runs fn, and releases the lock, even if fn panics. The lease is extended automatically while fn runs,
+// unless [WithAutoExtend] disables that.
 //
-// Do waits while somebody else holds the lock, and also through an outage of the masters. It stops waiting when ctx
-// ends or WithWait is reached, so set one of them. TryDo does not wait.
+// Do waits through contention and outages, by default indefinitely; bound the wait with ctx or [WithWait], or use
+// [TryDo].
 //
-// The context of fn is ctx, but it also ends
+// The context passed to fn derives from ctx and carries the lease; see [FromContext]. It is also canceled
 //
-//   - if the lock is lost. The cause matches ErrLeaseLost. Then fn must stop, as somebody else may get the lock.
-//   - if the client is shut down. The cause matches ErrClosed. The lock stays taken until fn returns: see
-//     Client.Shutdown.
+//   - with the cause [ErrLeaseLost] if the lease is lost. fn must then stop, because another caller can acquire the
+//     lock.
+//   - with the cause [ErrClosed] if the client shuts down. The lock stays held until fn returns; see [Client.Shutdown].
 //
-// FromContext returns the lease, and with it the fencing token.
-//
-// If Do does not get the lock, it does not run fn, and returns the error of Acquire. Otherwise it returns the error of
-// fn, joined with that of the release if this failed too. If the lock was lost while fn ran, fn may not have been
-// alone. Then the error matches ErrLeaseLost and what fn returned, but not context.Canceled: code that ignores
-// cancellations must not miss the loss. If l or fn is nil, the error matches ErrInvalid.
+// If the lock is not acquired, fn does not run, and the error is that of [Mutex.Acquire]. Otherwise Do returns fn's
+// error, joined with any error from the release. If the lease was lost, fn may have overlapped with another holder. The
+// error then matches ErrLeaseLost and fn's error, but not [context.Canceled], so that callers that ignore cancellation
+// still see the loss. If l or fn is nil, the error matches [ErrInvalid].
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
 	if err := validateArgs("do", l, fn == nil); err != nil {
 		return err
@@ -50,8 +49,8 @@ func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error
 	return err
 }
 
-// DoValue is Do for a function that returns a value. You get the value of fn even if there is an error. If that matches
-// ErrLeaseLost, the value may be out of date, as fn may not have been alone. If fn did not run, you get the zero value.
+// DoValue is like [Do] for a function that returns a value. It returns that value even with an error, or the zero value
+// if fn did not run. After [ErrLeaseLost] the value may be stale.
 func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) (T, error)) (value T, err error) {
 	if err := validateArgs("do", l, fn == nil); err != nil {
 		return value, err
@@ -63,9 +62,9 @@ func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) 
 	return value, err
 }
 
-// TryDo is Do without waiting. It skips fn and returns false and nil only on evidence of a holder, a minimum hold or a
-// waiter ahead. If anything else keeps it from getting the lock, such as [ErrNoQuorum] or [ErrUndecided], it returns
-// false and the error. If ran is true, fn has run, and err is what Do would return.
+// TryDo is like [Do] but does not wait for the lock. It skips fn and returns false, nil only on evidence of a holder, a
+// minimum hold or a waiter ahead. Any other failure to acquire, such as [ErrNoQuorum] or [ErrUndecided], is returned as
+// an error. If ran is true, err is what Do would return.
 func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (ran bool, err error) {
 	if err := validateArgs("do", l, fn == nil); err != nil {
 		return false, err
@@ -81,19 +80,22 @@ func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (r
 	}
 }
 
-// Wrap returns a function that runs fn under the mutex called name. Each call waits while somebody else holds the lock,
-// as Do does.
-func Wrap[In, Out any](c *Client, name string, fn func(ctx context.Context, in In) (Out, error), opts ...Option) func(ctx context.Context, in In) (Out, error) {
+// Wrap returns a function that runs fn under the named mutex, with the semantics of [DoValue].
+func Wrap[In, Out any](
+	c *Client, name string, fn func(ctx context.Context, in In) (Out, error), opts ...Option,
+) func(ctx context.Context, in In) (Out, error) {
 	return WrapKey(c, func(In) string { return name }, fn, opts...)
 }
 
-// WrapKey returns a function that runs fn under a mutex whose name depends on the argument.
+// WrapKey is like [Wrap] but derives the name of the mutex from the argument:
 //
 //	charge := redlock.WrapKey(client, func(o Order) string { return "order:" + o.ID }, s.charge)
 //
-// It returns what fn returns. If it does not get the lock, it does not run fn, and returns the zero value and the error
-// of Acquire. If the lock was lost while fn ran, the error matches ErrLeaseLost: see DoValue.
-func WrapKey[In, Out any](c *Client, name func(in In) string, fn func(ctx context.Context, in In) (Out, error), opts ...Option) func(ctx context.Context, in In) (Out, error) {
+// If the lock is not acquired, fn does not run, and the result is the zero value and the error of [Mutex.Acquire]. If
+// the lease is lost while fn runs, the error matches [ErrLeaseLost].
+func WrapKey[In, Out any](
+	c *Client, name func(in In) string, fn func(ctx context.Context, in In) (Out, error), opts ...Option,
+) func(ctx context.Context, in In) (Out, error) {
 	return func(ctx context.Context, in In) (Out, error) {
 		if fn == nil {
 			return DoValue[Out](ctx, c.Mutex(name(in), opts...), nil) // returns the error for a nil function
@@ -102,20 +104,20 @@ func WrapKey[In, Out any](c *Client, name func(in In) string, fn func(ctx contex
 	}
 }
 
-// Lead runs fn on one host of a servers at a time: the leader. Call it on every host, with the same lock.
+// Lead runs fn on one process at a time, the leader. Every candidate calls it with the same lock.
 //
-// Lead waits for the lock, also through an outage, and then runs fn as Do does. If the host loses the lock, the context
-// of fn ends. Lead waits until fn has returned, whatever the result, and then waits for the lock again. So fn may run
-// many times. Stop working when its context ends: the next leader does not wait for you.
+// Lead waits for the lock, even through an outage, and runs fn as [Do] does. If the lease is lost, it cancels fn's
+// context, waits for fn to return, discards the result and campaigns again, so fn may run many times. fn must stop
+// promptly when canceled: the next leader does not wait for it.
 //
-// If fn returns while the host still has the lock, Lead releases the lock and returns the error of fn, or nil. Then
-// another host leads. If ctx ends while the host waits, the error matches that of ctx.
+// If fn returns while the lease is valid, Lead releases the lock and returns fn's result. If ctx is done while Lead
+// waits, the error matches the context's error.
 //
 // Lead gives up only on a permanent error: [ErrInvalid] (also if l or fn is nil), [ErrClosed], [ErrWouldDeadlock],
 // [ErrNotFenced] with [fencing.ErrStale] or [fencing.ErrInvalid], or [ErrNoQuorum] if too many masters reject the
 // client's credentials or ACL permissions. After any other error it pauses for 0.1 s to 5 s and waits for the lock
-// again. That includes the limits of WithWait, WithMaxHold and WithRetry, and an outage of the WithFence storage, which
-// it logs.
+// again. That includes the limits of [WithWait], [WithMaxHold] and [WithRetry], and an outage of the [WithFence]
+// storage, which it logs.
 func Lead(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
 	if err := validateArgs("lead", l, fn == nil); err != nil {
 		return err
@@ -161,7 +163,7 @@ func shouldLeadAgain(ctx context.Context, ran bool, err error) bool {
 	}
 }
 
-// validateArgs returns an error if there is no lock or no function.
+// validateArgs rejects a nil lock or function.
 func validateArgs(op string, l Locker, noFunction bool) error {
 	switch v := reflect.ValueOf(l); {
 	case !v.IsValid(), v.Kind() == reflect.Pointer && v.IsNil(): // such as a *Mutex that was never set
@@ -172,9 +174,9 @@ func validateArgs(op string, l Locker, noFunction bool) error {
 	return nil
 }
 
-// runUnderLease runs fn under the lease, and then releases the lock. If the lease is already over, it does not runUnderLease fn.
+// runUnderLease runs fn and releases the lease. It skips fn if the lease has already ended.
 func runUnderLease(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) (ran bool, err error) {
-	lease = lease.orNone() // the Locker may not be ours, and return nil
+	lease = lease.orNone() // a third-party Locker may return nil
 	scope := newScope(ctx, lease)
 	scope.goroutine = goroutineID()
 	fnCtx, stop := context.WithCancelCause(scope)
@@ -185,7 +187,7 @@ func runUnderLease(ctx context.Context, lease *Lease, fn func(ctx context.Contex
 	}
 	defer returned()
 	defer func() { // also if fn panics
-		stop(nil) // goroutines that fn has left running end before somebody else gets the lock
+		stop(nil) // cancel goroutines that fn left running before the lock changes hands
 		err = combineErrors(err, lease.Release(ctx))
 	}()
 	return true, fn(fnCtx)
@@ -207,8 +209,8 @@ func combineErrors(returned, released error) error {
 	}
 }
 
-// lostError is the loss of a lease, and the error that the function returned. It matches both. But it does not match
-// the cancellation that the loss has caused, as programs that ignore cancellations must not miss the loss.
+// lostError combines the loss of a lease with the function's error. It matches both, but hides the cancellation that
+// the loss caused, so that callers that ignore cancellation still see the loss.
 type lostError struct{ loss, returned error }
 
 func (e *lostError) Error() string {
@@ -223,9 +225,8 @@ func (e *lostError) Is(target error) bool {
 
 func (e *lostError) As(target any) bool { return errors.As(e.returned, target) }
 
-// beginWork marks that a function runs under the lease, until returned is called. When the lease ends, stop ends the
-// function's context. The lease extends itself from now on, unless the options say otherwise. If the lease is already
-// over or the client is closed, beginWork returns the reason as an error, and the function must not run.
+// beginWork records that a function runs under the lease until returned is called, and starts renewal unless the
+// options decide otherwise. stop is called when the lease ends. After an error the function must not run.
 func (l *Lease) beginWork(stop context.CancelCauseFunc) (returned func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,69 +1,61 @@
-// Package redlock gives you distributed locks on 3 or 5 independent Redis masters.
+// Package redlock provides distributed locks with fencing tokens, using the Redlock algorithm on independent Redis or
+// Valkey masters.
 //
 //	client, err := redlock.Open([]string{"redis://10.0.0.1", "redis://10.0.0.2", "redis://10.0.0.3"})
-//	…
+//	if err != nil {
+//		return err
+//	}
+//	defer client.Close()
+//
 //	err = redlock.Do(ctx, client.Mutex("invoice:42"), func(ctx context.Context) error {
 //		lease, _ := redlock.FromContext(ctx)
 //		return store.Write(ctx, invoice, lease.Token())
 //	})
 //
-// You hold a lock once a majority of the masters has granted it. What you get is a [Lease]. It ends after its TTL,
-// unless it is extended. [Do] does all this for you: it acquires the lock, runs your function, extends the lease
-// meanwhile, and releases it. If the lock is lost, the function's context ends.
+// A master, called a node in the API, is one independent server. A lock is held once a quorum, a majority of the
+// masters, has granted it. The result is a [Lease], which expires after its TTL unless it is extended. [Do] manages the
+// whole cycle: it acquires the lock, extends the lease while a function runs, cancels the function if the lease is
+// lost, and releases the lock.
 //
-// There are four kinds of lock. A [Mutex] has one holder at a time, a [Group] locks several names together, a
-// [Semaphore] has a limited number of holders, and an [RWMutex] has many readers or one writer. [Do], [TryDo] and
-// [Lead] work with all of them.
+// # Primitives
 //
-// # Assumptions
+//   - [Mutex] admits one holder.
+//   - [Group] locks several names atomically.
+//   - [Semaphore] admits a fixed number of holders.
+//   - [RWMutex] admits many readers or one writer.
 //
-//   - The masters are independent of each other: no replicas, no shards, no server under two addresses.
-//   - All clients use the same masters and the same key prefix.
-//   - All clocks run at the same speed, to within 1 % (see [WithDriftFactor]). The time that they show does not matter.
-//   - A majority of the masters remembers what it granted. A master that may have forgotten does not vote for a while:
-//     see [WithRestartGuard].
+// Each works with [Do], which waits for the lock; [TryDo], which skips the work if the lock is taken; and [Lead], which
+// elects a leader. For tests without Redis, see [github.com/redquorum/locks/testing/fakelock].
 //
 // # Guarantees
 //
-//   - Two leases that exclude each other are never valid at the same time.
-//   - Every lease has a greater fencing token than all leases of the same name before it.
-//   - Your lease ends before somebody else can get the lock: [Lease.Validity] is 0 and [Lease.Context] has ended.
-//   - Nothing stays locked after a release, a failure, a cancellation or [Client.Close]. Only a master that cannot be
-//     reached keeps a lock until its TTL has passed.
-//   - A minority of the masters may fail in any way, and everything keeps working.
-//   - Fair locks are granted in the order of arrival: see [WithFair].
+// Conflicting leases are never valid at the same time, fencing tokens increase, and locks stay available while a
+// minority of the masters is down. This assumes, among other things, that the masters are independent, that all clients
+// use the same masters and key prefix, that clock drift and skew are bounded ([WithDriftFactor], [WithFenceIdleTTL]),
+// and that a master that loses data is quarantined ([WithRestartGuard]). The exact invariants and assumptions are in
+// docs/guarantees.md.
 //
-// docs/guarantees.md says what could break each of them.
-//
-// # Not guaranteed
-//
-// A lease does not stop your code. A paused process does not notice that its lease has ended, and may write when
-// somebody else holds the lock. Only the storage can refuse such a write, by its token: see package fencing.
-//
-// If a majority of the masters forgets its locks at once, two clients can hold the same lock. If you have a single
-// master, one restart is enough for that.
+// A lease cannot stop running code. A paused process may write after its lease has expired, and only the storage can
+// reject that write, by checking [Lease.Token]. See package [fencing].
 //
 // # Concurrency
 //
-// Clients, locks and leases are safe for concurrent use. Locks are not re-entrant: if you acquire a lock that you hold,
-// you wait for yourself.
+// Clients, locks and leases are safe for concurrent use. Locks are not reentrant; see [ErrWouldDeadlock].
 //
-// The context of a lease has the values of the context that you acquired the lock with. Some web frameworks reuse that
-// context for the next request. So in gin, pass c.Request.Context() and not the *gin.Context. Then the values stay those
-// of your request, and the wait for a lock ends when the client has gone.
+// A lease retains the values of the context it was acquired with, so do not pass one that a web framework recycles. In
+// gin, pass c.Request.Context() rather than the *gin.Context; that also ends the wait when the request is canceled.
 //
 // # Errors
 //
-// Every error is an [*Error], except those that your own function returns to [Do]. Use errors.Is to find out what went
-// wrong: [ErrNotAcquired] means that somebody else holds the lock, [ErrNoQuorum] is an outage, and [ErrLeaseLost] means
-// that you lost the lock. An error that matches context.Canceled or context.DeadlineExceeded comes from your context, or
-// from the guard of [WithFence].
+// Apart from those returned by the caller's own function, errors are of type [*Error]. Classify them with [errors.Is]:
+// [ErrNotAcquired] indicates contention, [ErrNoQuorum] an outage, and [ErrLeaseLost] a lease that ended prematurely.
+// [context.Canceled] and [context.DeadlineExceeded] originate only in the caller's context or the guard of [WithFence].
 //
 // # Time
 //
-// Redis gets durations in whole milliseconds. The rest is cut off.
+// Durations sent to Redis are truncated to milliseconds.
 //
-// A lease goes on running out while the machine is suspended. A virtual machine that its host has paused finds out when
-// its wall clock is corrected. Until then it may trust a lease that is over. For the same reason, leases end early if you
-// set the wall clock forward.
+// System suspend counts against a lease. A paused virtual machine detects the pause only when its wall clock is
+// corrected, and may trust an expired lease until then. For the same reason, setting the wall clock forward ends leases
+// early.
 package redlock

@@ -13,10 +13,10 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// What can go wrong. Compare with errors.Is: an error may match several of these, and also the error of a context.
+// Error classes, for use with [errors.Is]. An error may match several of them, and a context's error as well.
 var (
-	// ErrNotAcquired means that a quorum voted, but did not grant the lock. It indicates contention, not an outage. Unless
-	// the error also matches [ErrUndecided], the lock has a holder, a minimum hold, or a waiter ahead.
+	// ErrNotAcquired means that a quorum voted, but did not grant the lock. It indicates contention, not an outage.
+	// Unless the error also matches [ErrUndecided], the lock has a holder, a minimum hold, or a waiter ahead.
 	ErrNotAcquired = errors.New("not acquired")
 
 	// ErrUndecided means that the lock was not granted although it may be free: the vote stayed split, or the masters
@@ -24,86 +24,86 @@ var (
 	// [ErrNotAcquired].
 	ErrUndecided = fmt.Errorf("%w: undecided, the lock may be free", ErrNotAcquired)
 
-	// ErrNoQuorum means that too few masters gave a usable answer: an outage, a wrong password, missing rights. So
-	// nobody knows whether the lock is free.
+	// ErrNoQuorum means that too few masters voted, so the state of the lock is unknown. Causes include an outage, a
+	// wrong password and missing ACL permissions.
 	ErrNoQuorum = errors.New("no quorum")
 
-	// ErrLeaseLost means that the lease ended before you released it. Its time ran out, WithMaxHold was reached, or a
-	// majority of the masters has lost the lock.
+	// ErrLeaseLost means that the lease ended before it was released: it expired, reached [WithMaxHold], or a majority
+	// of the masters no longer has the lock.
 	ErrLeaseLost = errors.New("lease lost")
 
-	// ErrReleased means that the lock was released before.
+	// ErrReleased means that the lock has already been released.
 	ErrReleased = errors.New("lease released")
 
 	// ErrDetached means that the lease ended with [Lease.Detach]. The error also matches [ErrReleased].
 	ErrDetached = fmt.Errorf("%w: detached for another holder", ErrReleased)
 
-	// ErrWaitExpired means that the limit of WithWait was reached. The error also matches ErrNotAcquired or
-	// ErrNoQuorum.
+	// ErrWaitExpired means that the limit of [WithWait] was reached. The error also matches [ErrNotAcquired] or
+	// [ErrNoQuorum].
 	ErrWaitExpired = errors.New("wait expired")
 
-	// ErrAttemptsExhausted means that RetryPolicy allows no more attempts. The error also matches ErrNotAcquired or
-	// ErrNoQuorum.
+	// ErrAttemptsExhausted means that [RetryPolicy] allows no more attempts. The error also matches [ErrNotAcquired] or
+	// [ErrNoQuorum].
 	ErrAttemptsExhausted = errors.New("attempts exhausted")
 
-	// ErrWouldDeadlock means that a function wants a lock that it holds itself, so it would wait for ever. Examples are
-	// the same mutex, a group that contains it, the writer of a read-write lock that it reads, and one more permit of a
-	// semaphore if it has all others. Acquire and TryAcquire know this from their context, even if the locks are
-	// from different clients. The error also matches ErrNotAcquired.
+	// ErrWouldDeadlock means that the caller requests a lock that conflicts with one it holds: the same mutex, a group
+	// that contains it, the write side of a lock it reads, or another permit of a semaphore whose permits it holds in
+	// full. The leases in the context reveal this, even across clients. The error also matches [ErrNotAcquired].
 	//
 	// The call fails at once if the function under the lease makes it, or another goroutine whose context has the
-	// function's cancellation and deadline. Any other goroutine waits, such as one that uses [context.WithoutCancel], and
-	// gets this error only if it times out while the lease is held. [WithoutLease] disables the check.
+	// function's cancellation and deadline. Any other goroutine waits, such as one that uses [context.WithoutCancel],
+	// and gets this error only if it times out while the lease is held. [WithoutLease] disables the check.
 	ErrWouldDeadlock = errors.New("would wait for a lock that it holds itself")
 
-	// ErrNotFenced means that the guard of WithFence refused the token or could not be asked. The lock was released.
-	// The error also matches that of the guard.
+	// ErrNotFenced means that the guard of [WithFence] rejected the token or was unavailable, and the lock was
+	// released. The error also matches the guard's error.
 	ErrNotFenced = errors.New("the fencing guard did not accept the token")
 
 	// ErrClosed means that the client is closed.
 	ErrClosed = errors.New("client closed")
 
-	// ErrInvalid means that a name, an option or an argument is not acceptable. The message says why.
+	// ErrInvalid means that a name, option or argument is invalid. The message gives the reason.
 	ErrInvalid = errors.New("invalid")
 
-	// ErrInvalidName means that the name of the lock is not acceptable: it is empty, too long, or could be mistaken for
-	// a key that the library uses itself. The error also matches ErrInvalid.
+	// ErrInvalidName means that a lock name is empty, too long, or could collide with an internal key. The error also
+	// matches [ErrInvalid].
 	ErrInvalidName = fmt.Errorf("%w name", ErrInvalid)
 )
 
 // errPermanent marks an acquire that failed because permanent errors, such as a wrong password, rule out a quorum.
 var errPermanent = errors.New("trying again cannot help")
 
-// Error is the error of every operation. With errors.Is and errors.As you also find the errors of single masters in it.
+// Error describes a failed operation. [errors.Is] and [errors.As] see both its classes, such as [ErrNoQuorum], and the
+// errors of individual masters.
 type Error struct {
-	Op    string     // what was tried: acquire, extend, verify, release, inspect, health, open, …
-	Name  string     // the name of the lock; empty if it is not about a lock
-	Votes []NodeVote // what each master answered, in their order; empty if none was asked
+	Op    string     // the operation, such as "acquire", "extend" or "release"
+	Name  string     // the name of the lock, if any
+	Votes []NodeVote // the masters' replies, in the configured order; empty if nothing was sent
 
 	reason string
 	causes []error // the most important one first
 }
 
-// NodeVote is what one master answered.
+// NodeVote is one master's reply to an operation.
 type NodeVote struct {
 	Node   string // the master's address, or its number if the address is not known
 	Vote   Vote
 	Name   string // for a group: the name that the master refused
 	Reason string // why the master refused, if Vote is VoteRefused
-	Err    error  // why there is no usable answer, if Vote is VoteUnknown
+	Err    error  // why there is no usable reply, if Vote is VoteUnknown
 }
 
-// Vote is the answer of one master.
+// Vote classifies a master's reply.
 type Vote string
 
-// The answers of a master.
+// The possible votes.
 const (
 	VoteGranted Vote = "granted"
 	VoteRefused Vote = "refused"
-	VoteUnknown Vote = "unknown" // no usable answer
+	VoteUnknown Vote = "unknown" // no usable reply
 )
 
-// Error says what was tried, why it failed, and what the masters answered.
+// Error describes the operation, the cause of its failure and the masters' replies.
 func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString("redlock: " + e.Op)
@@ -158,7 +158,7 @@ func (e *Error) detail() string {
 	return b.String() + end
 }
 
-// Unwrap returns all errors that this one matches, among them those of the masters.
+// Unwrap returns the causes of e, followed by the errors of individual masters.
 func (e *Error) Unwrap() []error {
 	errs := slices.Clone(e.causes)
 	for _, v := range e.Votes {
@@ -174,7 +174,6 @@ func invalidError(op, name, format string, args ...any) *Error {
 	return &Error{Op: op, Name: name, causes: []error{ErrInvalid}, reason: fmt.Sprintf(format, args...)}
 }
 
-// nodeVotes converts the votes of a lost round for the user.
 func (ls *lockSpec) nodeVotes(votes []node.Vote) []NodeVote {
 	public := make([]NodeVote, len(votes))
 	for i, v := range votes {
@@ -183,10 +182,12 @@ func (ls *lockSpec) nodeVotes(votes []node.Vote) []NodeVote {
 	return public
 }
 
-// nodeVote converts the vote of master i for the user. It leaves out the holder's id, as whoever knows it can release
-// the lock.
+// nodeVote converts the vote of master i. It omits the holder ID, which is enough to release the lock.
 func (ls *lockSpec) nodeVote(i int, v node.Vote) NodeVote {
-	public := NodeVote{Node: ls.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()), Reason: refusalReason(v), Err: v.Err}
+	public := NodeVote{
+		Node: ls.client.engine.Nodes()[i].String(), Vote: Vote(v.Verdict.String()),
+		Reason: refusalReason(v), Err: v.Err,
+	}
 	if len(ls.names) > 1 && v.Verdict == node.Refused && v.NameIndex < len(ls.names) {
 		public.Name = ls.names[v.NameIndex]
 		public.Reason = fmt.Sprintf("%q is %s", public.Name, public.Reason)
@@ -194,7 +195,7 @@ func (ls *lockSpec) nodeVote(i int, v node.Vote) NodeVote {
 	return public
 }
 
-// refusedNames returns the names that the masters refusedNames.
+// refusedNames returns the names that the masters refused.
 func (ls *lockSpec) refusedNames(votes []node.Vote) string {
 	if len(ls.names) == 1 {
 		return "it"
@@ -208,7 +209,7 @@ func (ls *lockSpec) refusedNames(votes []node.Vote) string {
 	return abbreviate(strings.Join(names, ", "))
 }
 
-// refusalReason says why a master refused.
+// refusalReason describes a refusal. It returns "" for other votes.
 func refusalReason(v node.Vote) string {
 	holder := cmp.Or(node.LabelOf(v.Holder), "somebody else")
 	if v.Shared {
@@ -249,8 +250,7 @@ func errorClass(res quorum.Result) error {
 // isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead.
 func isTaken(err error) bool { return errors.Is(err, ErrNotAcquired) && !errors.Is(err, ErrUndecided) }
 
-// isPermanent reports whether trying again cannot help: so many masters gave a isPermanent error that there can be no
-// quorum.
+// isPermanent reports whether permanent errors rule out a quorum, so that retrying cannot help.
 func isPermanent(res quorum.Result) bool {
 	count := 0
 	for _, v := range res.Votes {
@@ -261,7 +261,7 @@ func isPermanent(res quorum.Result) bool {
 	return count > 0 && count > len(res.Votes)-quorum.Size(len(res.Votes))
 }
 
-// causesOf returns the error of ctx, and its cause if that is a different error; nothing if ctx has not ended.
+// causesOf returns the error of ctx and, if it differs, the cause. It returns nil if ctx is not done.
 func causesOf(ctx context.Context) []error {
 	switch err, cause := ctx.Err(), context.Cause(ctx); {
 	case err == nil:

@@ -10,38 +10,38 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Event is a WaitEvent, AcquireEvent, ExtendEvent, RiskEvent, LossEvent, ReleaseEvent, NodeEvent or QuorumEvent.
-// Later versions may add others.
+// Event is a [WaitEvent], [AcquireEvent], [ExtendEvent], [RiskEvent], [LossEvent], [ReleaseEvent], [NodeEvent] or
+// [QuorumEvent]. Later versions may add others.
 type Event interface{ event() }
 
-// Acquisition says which call of Acquire or TryAcquire an event belongs to. The events of its lease have the same one.
+// Acquisition identifies the call of Acquire, TryAcquire or Resume that an event belongs to. Events of the resulting
+// lease share it.
 type Acquisition struct {
 	ID        int64  // a random number, different for each call
 	Primitive string // mutex, group, semaphore, reader or writer
 	Name      string // as in Lease.Name
 }
 
-// WaitEvent says that a call of Acquire has to wait. It comes once for each call.
+// WaitEvent reports that a call of Acquire has begun to wait. It is emitted at most once per call.
 type WaitEvent struct {
 	Acquisition
 	Time     time.Time
-	Position int // place in line, from 1; 0: not known. See Lease.Position
+	Position int // 1-based queue position, or 0 if unknown; see Lease.Position
 }
 
-// AcquireEvent says that a call of Acquire, TryAcquire or Resume has returned.
+// AcquireEvent reports the result of Acquire, TryAcquire or Resume.
 type AcquireEvent struct {
 	Acquisition
 	Time     time.Time
 	Took     time.Duration // including the wait
 	Position int           // as in WaitEvent; 0 also if it did not wait
 	Token    fencing.Token // 0 if it failed
-	Votes    []NodeVote    // what the masters answered last; on success only those that were fast enough
+	Votes    []NodeVote    // of the last attempt; on success, only those received so far
 	Err      error         // what the call returned; nil on success
 	Resumed  bool          // the call was Resume
 }
 
-// ExtendEvent says that a lease was extended, or that this failed. It comes for automatic extension and for
-// Lease.Extend.
+// ExtendEvent reports the result of an extension, whether automatic or by [Lease.Extend].
 type ExtendEvent struct {
 	Acquisition
 	Time  time.Time
@@ -51,8 +51,8 @@ type ExtendEvent struct {
 	Err   error         // nil on success
 }
 
-// RiskEvent says that automatic extension fails, and that less than a third of the TTL is left. It comes once, and
-// again only if an extension has succeeded in between.
+// RiskEvent reports that automatic extension is failing and less than a third of the TTL remains. It is not repeated
+// until an extension has succeeded.
 type RiskEvent struct {
 	Acquisition
 	Time time.Time
@@ -60,15 +60,15 @@ type RiskEvent struct {
 	Err  error         // why the last extension failed
 }
 
-// LossEvent says that a lease was lost. It is the last event of the lease.
+// LossEvent reports that a lease was lost. It is the lease's last event.
 type LossEvent struct {
 	Acquisition
 	Time time.Time
 	Held time.Duration // since the lock was acquired
-	Err  error         // why, and what the masters answered; it matches ErrLeaseLost
+	Err  error         // the cause, with the masters' replies; matches ErrLeaseLost
 }
 
-// ReleaseEvent says that a lock was released, by its holder or by Shutdown. It is the last event of the lease.
+// ReleaseEvent reports that a lease was ended by its holder or by [Client.Shutdown]. It is the lease's last event.
 type ReleaseEvent struct {
 	Acquisition
 	Time     time.Time
@@ -79,19 +79,19 @@ type ReleaseEvent struct {
 	Detached bool          // the lease ended with [Lease.Detach], so the lock is still in place
 }
 
-// NodeEvent says that a master gives no usable answers, or that it does again. There is no event if a master answers
-// but does not vote for a while after a restart: see WithRestartGuard.
+// NodeEvent reports that a master has failed or recovered. A quarantine (see [WithRestartGuard]) does not count as a
+// failure.
 type NodeEvent struct {
 	Node     string // as in NodeVote
 	Time     time.Time
 	Up       bool
-	Err      error         // what is wrong; nil if Up
+	Err      error         // the failure; nil if Up
 	Down     time.Duration // if Up: how long it was down
-	Failures int           // if Up: how many answers were missing
+	Failures int           // if Up: how many requests failed
 }
 
-// QuorumEvent says that too few masters vote, so that nobody can get a lock, or that enough vote again. The client
-// notices both only when it calls the masters.
+// QuorumEvent reports that the client has lost or regained a quorum. The client does not poll, so it detects either
+// only during an operation.
 type QuorumEvent struct {
 	Time time.Time
 	Up   bool
@@ -121,7 +121,6 @@ func (l *Lease) emit(event func(a Acquisition, now time.Time) Event) {
 	l.spec.emit(l.ctx, l.id, event)
 }
 
-// acquisition returns the Acquisition with this id, for events.
 func (ls *lockSpec) acquisition(id int64) Acquisition {
 	a := Acquisition{ID: id, Primitive: ls.primitive.String(), Name: ls.name}
 	if len(ls.names) > 1 {
@@ -130,21 +129,22 @@ func (ls *lockSpec) acquisition(id int64) Acquisition {
 	return a
 }
 
-// eventVotes returns the votes of a round for observers. If the round was won, these are the votes so far.
+// eventVotes returns the votes of a round for observers. Of a won round, these are the votes received so far.
 func (ls *lockSpec) eventVotes(res quorum.Result) []NodeVote {
 	if res.Votes != nil {
 		return ls.nodeVotes(res.Votes)
 	}
 	votes := make([]NodeVote, 0, len(ls.client.engine.Nodes()))
 	for i := range cap(votes) {
-		if v, answered := res.Vote(i); answered && (v.Delivery != node.Unsent || v.Err != nil) { // otherwise the master was not asked
+		// Skip masters that were not contacted.
+		if v, answered := res.Vote(i); answered && (v.Delivery != node.Unsent || v.Err != nil) {
 			votes = append(votes, ls.nodeVote(i, v))
 		}
 	}
 	return votes
 }
 
-// heldAt is how long the lease was held at the time now.
+// heldAt returns how long the lease had been held at now.
 func (l *Lease) heldAt(now time.Time) time.Duration {
 	return now.Sub(l.acquireStart.Wall) - l.acquireTook
 }

@@ -8,24 +8,21 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// WithFence shows the token of every new lease to a guard, before you get the lease. From then on the guard refuses the
-// writes of earlier holders. So what you read from the storage stays true until you write. You must write through the
-// same guard.
+// WithFence registers the token of every new lease with g before the lease is returned. From then on g rejects writes
+// by earlier holders, so data read under the lock stays current, provided that all writes go through g.
 //
-// The guard gets the token under the name of the lock, or under each name of a group, for which a [fencing.SQLGuard]
-// uses one transaction. It has to answer before the lease runs out. If it refuses the token or cannot be asked, the
-// lock is released, and the error of Acquire matches ErrNotFenced and the error of the guard. [Lead] tries again unless
-// that is [fencing.ErrStale] or [fencing.ErrInvalid]. Closing the client cancels the check and releases the lock; the
-// error then matches [ErrClosed].
+// The token is checked under the lock's name, or under each name of a group, for which a [fencing.SQLGuard] uses one
+// transaction. If the guard rejects it, fails, or does not reply before the lease expires, the lock is released, and
+// the error matches [ErrNotFenced] and the guard's error. [Lead] retries unless that is [fencing.ErrStale] or
+// [fencing.ErrInvalid]. Closing the client cancels the check and releases the lock; the error then matches [ErrClosed].
 //
-// Mutexes, groups and writers can have a guard. Semaphores and readers refuse it, as their holders work side by side.
-// Default, also for nil: no guard.
+// The option is invalid for semaphores and readers, whose holders run concurrently. The default, nil, means no guard.
 func WithFence(g fencing.Guard) Option {
 	return lockOption(func(c *lockConfig) { c.fence = g })
 }
 
-// fenceClaim shows the token of a new lease to the guard, if there is one. The time that this takes counts. If it
-// returns an error, it has rolled the claim back.
+// fenceClaim registers the claim's token with the guard, if any, and deducts the time taken from res.Remaining. On
+// error it has rolled the claim back.
 func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
 	if ls.config.fence == nil {
 		return nil

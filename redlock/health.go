@@ -13,32 +13,34 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// NodeHealth is the state of one master. Without the right to use INFO, the fields from ID on are empty.
+// NodeHealth is the state of one master, as reported by [Client.Health]. ID and the fields after it are zero without
+// the ACL permission for INFO.
 type NodeHealth struct {
 	Node       string        // as in NodeVote
-	Err        error         // why there is no usable answer; the fields below are zero then
-	Latency    time.Duration // the time of a round trip
-	Skew       time.Duration // by how much its clock is ahead of yours, to within half of Latency
-	Silent     time.Duration // how long it will not vote, as it may have forgotten locks; see WithRestartGuard
+	Err        error         // why there is no usable reply; the fields below are zero then
+	Latency    time.Duration // round-trip time
+	Skew       time.Duration // its clock minus the local clock, accurate to half of Latency
+	Silent     time.Duration // remaining quarantine; see WithRestartGuard
 	Slotted    bool          // it is treated as a cluster: a group needs a hash tag, and the restart guard is off
-	ID         string        // of the server process: if two masters have the same one, they are one server
+	ID         string        // the server's run_id; masters that share one are the same server
 	Role       string        // master or slave
 	Mode       string        // standalone, cluster or sentinel
 	Version    string
 	Eviction   string // the eviction policy; only noeviction is safe for locks
-	AppendOnly bool   // it writes an append-only file, so it remembers locks after a restart
-	Detached   bool   // it has replicas but does not need them to write: min-replicas-to-write or min-replicas-max-lag is 0
+	AppendOnly bool   // AOF persistence is enabled
+	Detached   bool   // it has replicas, but min-replicas-to-write or min-replicas-max-lag is 0
 }
 
-// Votes reports whether the master can grant locks now.
+// Votes reports whether the master currently votes: it is reachable, not quarantined and not a replica. Unlike the
+// Votes fields of errors and events, it does not refer to any operation.
 func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Role != "slave" }
 
-// Health asks every master how it is, and returns the answers in the order of the masters. It takes a few node timeouts
-// at most, and locks nothing. The error is nil if a majority of the masters votes, so that you can acquire locks.
-// Otherwise it matches ErrNoQuorum, ErrClosed or the error of ctx, and says what is wrong with each master.
+// Health probes every master and returns the results in the configured order. It acquires no lock and takes at most a
+// few node timeouts. The error is nil if a majority votes, so that locks are available. Otherwise it matches
+// [ErrClosed], the context's error, or [ErrNoQuorum], which comes with the results and names each master's problem.
 //
-// Without the restart guard (WithRestartGuard), every master that answers can vote for this client. If you also set
-// WithMaxTTL, Silent says how clients with the guard see the masters.
+// If [WithRestartGuard] is off but [WithMaxTTL] is set, [NodeHealth.Silent] shows the quarantine that clients with the
+// guard would observe.
 func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
 	switch {
@@ -55,12 +57,12 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL)
 	}
 	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: c.clock.Now().Wall.UnixMicro()}
-	first, _ := c.engine.Broadcast(ctx, op, c.config.timeout()) // makes the connections, so that they are not measured below
+	first, _ := c.engine.Broadcast(ctx, op, c.config.timeout()) // connect first, to keep that out of Latency
 	for _, v := range first {
 		switch {
 		case v.Server == nil || guard != c.config.guard:
 		case v.Server.Record.Votes():
-			guard.ObserveVote(v) // so that this client does not think that they are new if all of them forget
+			guard.ObserveVote(v) // so that a later loss of all data is not mistaken for a first deployment
 		case v.Server.Record.Unresolved():
 			c.engine.ResolveQuarantine() // as the next acquire would do
 		}
@@ -93,7 +95,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	return all, err
 }
 
-// describe adds the name of n, and what its login has found.
+// describe adds the name of n and the findings of its handshake.
 func (h *NodeHealth) describe(n node.Node) {
 	if server, ok := n.(*redisnode.Node); ok && h.Err == nil {
 		h.Slotted = server.SlotMode() == redisnode.AllSlots
@@ -104,14 +106,15 @@ func (h *NodeHealth) describe(n node.Node) {
 	h.Node = n.String()
 }
 
-// vote says whether the master votes, and if not, why.
+// vote summarizes h for an error.
 func (h *NodeHealth) vote() NodeVote {
 	v := NodeVote{Node: h.Node, Vote: VoteUnknown, Err: h.Err}
 	switch {
 	case h.Votes():
 		v.Vote = VoteGranted
 	case h.Silent > 0:
-		v.Err = fmt.Errorf("does not vote for another %v, because it may have forgotten who holds a lock", h.Silent.Round(time.Millisecond))
+		v.Err = fmt.Errorf("does not vote for another %v, because it may have forgotten who holds a lock",
+			h.Silent.Round(time.Millisecond))
 	case h.Err == nil:
 		v.Err = errors.New("is a replica")
 	}
@@ -132,7 +135,7 @@ func isOverdue(v node.Vote) bool {
 	return v.Server.Time.Sub(since) >= length
 }
 
-// healthOf converts the answer of a master that was asked at began.
+// healthOf converts the reply to a probe that was sent at began.
 func healthOf(v node.Vote, began time.Time, took time.Duration) NodeHealth {
 	if v.Server == nil {
 		return NodeHealth{Err: v.Err}

@@ -14,15 +14,15 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Lease is what you get when you acquire a lock. It ends when you release it, when its time has run out, when a
-// majority of the masters has lost it, when WithMaxHold is reached, or when the client is shut down. Then Validity is 0
-// and Context has ended, for good.
+// Lease is a time-limited hold on a lock. It ends when it is released or detached, expires, reaches [WithMaxHold], is
+// lost by a majority of the masters, or the client shuts down. From then on [Lease.Validity] is 0 and [Lease.Context]
+// is canceled; a lease never becomes valid again.
 //
-// All methods are safe for concurrent use. Calls that ask the masters (Extend, Verify, Release) wait for each other,
-// and for an automatic extension.
+// A Lease is safe for concurrent use. Operations that contact the masters, including automatic extension, are
+// serialized.
 //
-// You can use a nil *Lease, which you get from FromContext outside of Do, and a zero Lease. Both behave like a lease
-// that is lost. The token is 0, which every fencing guard refuses, and all errors match ErrLeaseLost and ErrInvalid.
+// A nil or zero Lease behaves like a lost one. Its token is 0, which every fencing guard rejects, and its errors match
+// [ErrLeaseLost] and [ErrInvalid].
 type Lease struct {
 	id           int64 // of its acquisition
 	spec         *lockSpec
@@ -31,13 +31,15 @@ type Lease struct {
 	claim        *quorum.Claim
 	acquireStart drift.Instant // when the successful attempt began
 	acquireTook  time.Duration // how long that attempt took
-	position     int           // place in line when it began to wait; 0: it did not wait
+	position     int           // see Position
 	ctx          context.Context
 	cancel       context.CancelCauseFunc
 
-	opSem chan struct{} // full while an operation is under way
+	// Lock order: opSem, mu, then one of the scheduler's mutex, pendingWork.mu and observerSet.mu. Only opSem is held
+	// across I/O.
+	opSem chan struct{} // serializes operations on the masters
 
-	mu       sync.Mutex
+	mu       sync.Mutex    // guards this group of fields, and cancel
 	start    drift.Instant // when the round began from which the deadline counts
 	span     time.Duration // from start to the deadline
 	renewal  renewalState
@@ -72,23 +74,22 @@ func newLease(c *acquireCall, holder string, claim *quorum.Claim, res quorum.Res
 	return l
 }
 
-// Name returns the name that is locked. For a group it returns the sorted names, joined by commas.
+// Name returns the name of the lock, or the sorted names of a group joined by commas.
 func (l *Lease) Name() string { return l.orNone().spec.name }
 
-// Names returns the names that are locked, one by one.
+// Names returns a sorted copy of the locked names.
 func (l *Lease) Names() []string { return slices.Clone(l.orNone().spec.names) }
 
-// Holder returns the id by which the masters know this lease. It is a UUID, and new for every lease. Whoever knows it
-// can release the lock, so keep it out of your logs.
+// Holder returns the UUID that identifies this lease to the masters. It is enough to release the lock, so keep it out
+// of logs. It differs from [Holder.ID], the identifier derived from it that [Mutex.Inspect] reports.
 func (l *Lease) Holder() string { return node.IDOf(l.orNone().holder) }
 
-// Position returns the place in line at which Acquire began to wait, counted from 1. It is 0 if Acquire did not have to
-// wait. If the lock is not fair, the callers of each client have their own line, and only the first of them stands in
-// the line of all clients.
+// Position returns the 1-based queue position at which Acquire began to wait, or 0 if it did not wait. Unless the lock
+// is fair, each client queues its callers locally, and only the first of them joins the shared wait queue.
 func (l *Lease) Position() int { return l.orNone().position }
 
-// Permit returns the number of a semaphore's permit, from 0. No other lease has the same number at the same time. So
-// you can give every holder a resource of its own, such as one of four databases. For other locks it is -1.
+// Permit returns the 0-based index of a semaphore permit, or -1 for other locks. Concurrent holders have distinct
+// indexes, so the index can select a resource from a pool.
 func (l *Lease) Permit() int {
 	l = l.orNone()
 	if l.spec.primitive != node.Semaphore {
@@ -97,13 +98,11 @@ func (l *Lease) Permit() int {
 	return l.claim.Slot()
 }
 
-// Token returns the fencing token. It is greater than the token of every earlier lease of the same name, and stays the
-// same when the lease is extended. Storage that checks it can refuse the late writes of a paused process: see package
-// fencing.
+// Token returns the fencing token, which exceeds that of every earlier lease of the same name and does not change on
+// extension. Storage that checks it can reject late writes from a paused process; see package [fencing].
 func (l *Lease) Token() fencing.Token { return fencing.Token(l.orNone().claim.Token()) }
 
-// Until returns when the lease ends if it is not extended. Do not rely on the lock after that. If the lease is over, it
-// returns when that happened.
+// Until returns the time at which the lease expires unless it is extended, or at which it ended.
 func (l *Lease) Until() time.Time {
 	l = l.orNone()
 	l.mu.Lock()
@@ -118,8 +117,8 @@ func (l *Lease) Until() time.Time {
 	}
 }
 
-// Validity returns how long you can still rely on the lock. It is 0 when the lease is over. Time for which the process
-// was paused or the machine was suspended counts: see Time in the package documentation.
+// Validity returns how much longer the lock can be relied on, or 0 if the lease has ended. It does no I/O, and accounts
+// for process pauses and system suspend; see Time in the package documentation.
 func (l *Lease) Validity() time.Duration {
 	l = l.orNone()
 	l.mu.Lock()
@@ -130,21 +129,25 @@ func (l *Lease) Validity() time.Duration {
 	return max(0, l.remaining())
 }
 
-// Context returns a context that ends when the lease is over. This works without the network. Its cause matches
-// ErrLeaseLost, ErrReleased or ErrClosed. If the machine was suspended, the context ends within 100 ms of waking up,
-// while Validity is 0 at once.
+// Context returns a context that is canceled when the lease ends, even if the masters are unreachable. Its
+// [context.Cause] matches [ErrLeaseLost], [ErrReleased] or [ErrClosed]. If the lease expires during system suspend,
+// cancellation follows within 100 ms of resuming, whereas [Lease.Validity] is 0 immediately.
 //
-// The context has the values of the context that you acquired the lock with, but it does not end with that one.
-// FromContext finds the lease in it.
+// The context inherits the values, but not the cancellation, of the one passed to Acquire. It carries the lease for
+// [FromContext].
 func (l *Lease) Context() context.Context { return l.orNone().ctx }
 
-// noLease stands for all leases that nobody has acquired.
+// noLease stands in for a nil or zero Lease.
 var noLease = func() *Lease {
-	over := &Error{Op: "hold", causes: []error{ErrLeaseLost, ErrInvalid}}
-	over.reason = "there is no lease: you get one from Acquire and TryAcquire, or inside of Do from FromContext; for tests see testing/fakelock"
+	err := &Error{Op: "hold", causes: []error{ErrLeaseLost, ErrInvalid}}
+	err.reason = "there is no lease: you get one from Acquire and TryAcquire, or inside of Do from FromContext; " +
+		"for tests see testing/fakelock"
 	ctx, cancel := context.WithCancelCause(context.Background())
-	cancel(over)
-	return &Lease{spec: &lockSpec{}, client: &Client{config: &clientConfig{}}, claim: &quorum.Claim{}, opSem: make(chan struct{}, 1), ctx: ctx, endErr: over}
+	cancel(err)
+	return &Lease{
+		spec: &lockSpec{}, client: &Client{config: &clientConfig{}}, claim: &quorum.Claim{},
+		opSem: make(chan struct{}, 1), ctx: ctx, endErr: err,
+	}
 }()
 
 // orNone returns l, or noLease if l is nil or zero. Every exported method calls it first.
@@ -155,7 +158,7 @@ func (l *Lease) orNone() *Lease {
 	return l
 }
 
-// AutoExtending reports whether the lease extends itself.
+// AutoExtending reports whether the lease is being extended automatically. See [WithAutoExtend].
 func (l *Lease) AutoExtending() bool {
 	l = l.orNone()
 	l.mu.Lock()
@@ -163,8 +166,7 @@ func (l *Lease) AutoExtending() bool {
 	return l.renewal.auto && l.endErr == nil
 }
 
-// StopAutoExtend ends automatic extension, so the lease ends when its time has run out. An extension that has already
-// begun may still succeed.
+// StopAutoExtend stops automatic extension and lets the lease expire. An extension in flight may still succeed.
 func (l *Lease) StopAutoExtend() {
 	l = l.orNone()
 	l.mu.Lock()
@@ -175,13 +177,12 @@ func (l *Lease) StopAutoExtend() {
 	}
 }
 
-// Verify asks the masters whether you still hold the lock. It returns nil if a majority of them says yes. The error
-// matches
+// Verify returns nil if a majority of the masters confirms that the lease holds the lock. Otherwise the error matches
 //
-//   - ErrLeaseLost if a majority says no, which ends the lease, or if it was lost before,
-//   - ErrNoQuorum if too few masters answer,
-//   - ErrReleased or ErrClosed if you have released the lock or closed the client,
-//   - the error of ctx if that ends first.
+//   - [ErrLeaseLost] if a majority denies it, which ends the lease, or if it was already lost,
+//   - [ErrNoQuorum] if too few masters reply,
+//   - [ErrReleased] or [ErrClosed] if it was released or the client is closed,
+//   - the context's error if ctx is done first.
 func (l *Lease) Verify(ctx context.Context) (err error) {
 	l = l.orNone()
 	endCall := l.spec.beginCall(ctx, "Verify", l.spec.config.ttl)
@@ -200,7 +201,7 @@ func (l *Lease) Verify(ctx context.Context) (err error) {
 	return l.handleFailedRound(ctx, "verify", res)
 }
 
-// beginOp waits for the lease's turn, and begins an operation if the lease is not over.
+// beginOp acquires opSem and admits an operation. On success the caller must call endOp.
 func (l *Lease) beginOp(ctx context.Context, op string) error {
 	if ctx.Err() != nil { // select would choose at random
 		return &Error{Op: op, Name: l.spec.name, causes: causesOf(ctx)}
@@ -213,7 +214,7 @@ func (l *Lease) beginOp(ctx context.Context, op string) error {
 	return l.admitOp(op)
 }
 
-// admitOp begins an operation that has the turn. If the lease is over, it gives the turn back.
+// admitOp registers an operation that holds opSem with the engine. On error it releases opSem.
 func (l *Lease) admitOp(op string) error {
 	err := l.checkHeld(op)
 	if err == nil && !l.client.engine.BeginOp() {
@@ -225,13 +226,12 @@ func (l *Lease) admitOp(op string) error {
 	return err
 }
 
-// endOp ends an operation, and gives the turn back.
 func (l *Lease) endOp() {
 	<-l.opSem
 	l.client.engine.EndOp()
 }
 
-// remaining is the time until the deadline. The caller holds mu.
+// remaining returns the time until the deadline. The caller holds mu.
 func (l *Lease) remaining() time.Duration {
 	rest := l.span - l.client.clock.Since(l.start)
 	if l.spec.config.maxHold > 0 {
@@ -240,7 +240,7 @@ func (l *Lease) remaining() time.Duration {
 	return rest
 }
 
-// firstDue is the time until a new lease needs attention for the first time.
+// firstDue returns the delay until the first call of onDue.
 func (l *Lease) firstDue() time.Duration {
 	due := l.span
 	if l.spec.config.maxHold > 0 {
@@ -252,7 +252,7 @@ func (l *Lease) firstDue() time.Duration {
 	return due
 }
 
-// reschedule tells the agenda when the lease needs attention next. The caller holds mu.
+// reschedule schedules onDue for the deadline or the next renewal, whichever is first. The caller holds mu.
 func (l *Lease) reschedule() {
 	if l.endErr != nil {
 		return
@@ -264,8 +264,7 @@ func (l *Lease) reschedule() {
 	l.client.scheduler.Move(&l.entry, time.Now().Add(next))
 }
 
-// onDue ends the lease if its deadline has passed, and starts an extension if one is due. It does not wait for the
-// network.
+// onDue ends the lease if it has expired, or queues a renewal if one is due. It does no I/O.
 func (l *Lease) onDue() {
 	l.mu.Lock()
 	if l.endErr != nil {
@@ -289,8 +288,8 @@ func (l *Lease) onDue() {
 	}
 }
 
-// register adds a new lease to the agenda, and tells the observers of it before any other event of the lease. It returns
-// false if the client was closed meanwhile.
+// register schedules a new lease and emits its AcquireEvent, under mu so that no other event of the lease precedes it.
+// It returns false if the client has been closed.
 func (l *Lease) register(c *acquireCall, res quorum.Result) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -301,17 +300,18 @@ func (l *Lease) register(c *acquireCall, res quorum.Result) bool {
 	return true
 }
 
-// expiryCauses says why the lease's time has run out. Often nobody has answered its extensions. The caller holds mu.
+// expiryCauses explains why the lease has expired. The caller holds mu.
 func (l *Lease) expiryCauses() (votes []node.Vote, causes []error) {
 	why := "its time ran out"
 	if stall := l.client.scheduler.LastStall(); stall >= time.Second {
 		why += fmt.Sprintf(" while this process was paused for %v", stall.Round(time.Millisecond))
 	}
-	switch most := l.spec.config.maxHold; {
-	case most > 0 && l.client.clock.Since(l.acquireStart) >= most:
-		return nil, []error{fmt.Errorf("%w: the maximum hold of %v was reached", ErrLeaseLost, most)}
+	switch maxHold := l.spec.config.maxHold; {
+	case maxHold > 0 && l.client.clock.Since(l.acquireStart) >= maxHold:
+		return nil, []error{fmt.Errorf("%w: the maximum hold of %v was reached", ErrLeaseLost, maxHold)}
 	case l.renewal.failures > 0:
-		return l.renewal.lastVotes, []error{fmt.Errorf("%w: %s, and the last %d extensions had failed", ErrLeaseLost, why, l.renewal.failures), ErrNoQuorum}
+		lost := fmt.Errorf("%w: %s, and the last %d extensions had failed", ErrLeaseLost, why, l.renewal.failures)
+		return l.renewal.lastVotes, []error{lost, ErrNoQuorum}
 	default:
 		return nil, []error{fmt.Errorf("%w: %s", ErrLeaseLost, why)}
 	}

@@ -38,7 +38,8 @@ type LockInfo struct {
 // wildcards also match slashes. The empty pattern matches every name.
 //
 // The result is not a snapshot: locks that are acquired or released during the call may or may not appear. Every string
-// key under the key prefix counts as a mutex, so pass a narrow pattern if the prefix is empty and the database is shared.
+// key under the key prefix counts as a mutex, so pass a narrow pattern if the prefix is empty and the database is
+// shared.
 //
 // List scans all keys of every master incrementally, so its duration grows with the size of the database, whatever the
 // pattern. It is meant for operators and dashboards. No other method needs the ACL permission +scan.
@@ -163,10 +164,13 @@ func (l *listing) inspect(ctx context.Context, broadcaster *quorum.Broadcaster, 
 	return locks, l.interrupted(ctx)
 }
 
-// newSpec returns a target for inspection only, or false if the name is invalid. It ignores the client's lock options,
+// newSpec returns a spec for inspection only, or false if the name is invalid. It ignores the client's lock options,
 // some of which are invalid for some kinds.
 func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
-	ls := &lockSpec{client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name}, keys: make([]node.Keys, 1)}
+	ls := &lockSpec{
+		client: l.client, primitive: ref.Primitive, name: ref.Name, names: []string{ref.Name},
+		keys: make([]node.Keys, 1),
+	}
 	if ref.Primitive == node.Semaphore {
 		ls.permits = MaxPermits
 	}
@@ -222,7 +226,8 @@ func (p namePattern) isValid() bool {
 }
 
 func (p namePattern) matches(name string) bool {
-	// Wildcards in path.Match stop at slashes, so replace those with a code point that Unicode reserves for internal use.
+	// Wildcards in path.Match stop at slashes, so replace those with a code point that Unicode reserves for internal
+	// use.
 	const slash = "\uFDD0"
 	ok, _ := path.Match(strings.ReplaceAll(string(p), "/", slash), strings.ReplaceAll(name, "/", slash))
 	return ok

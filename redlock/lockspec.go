@@ -11,7 +11,7 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// lockSpec is the part that all kinds of locks share: what to lock, and how.
+// lockSpec describes what to lock and how. It implements all primitives, and is immutable once its constructor returns.
 type lockSpec struct {
 	client    *Client
 	primitive node.Primitive
@@ -20,14 +20,14 @@ type lockSpec struct {
 	keys      []node.Keys // the keys of the names
 	permits   int         // of a semaphore
 	config    lockConfig
-	err       error // what is wrong with the names or options; the first call returns it
+	err       error // the validation error, which every call returns
 }
 
-// init fills ls for a new lock. names must be sorted and different. If something is wrong with them or the options, the
-// first call returns the error.
+// init initializes ls, and records any validation error in ls.err. names must be sorted and distinct.
 func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
 	if c == nil || c.config == nil {
-		ls.err = invalidError("acquire", strings.Join(names, ","), "the client was not made by Open or New; for tests fakelock.New makes one")
+		ls.err = invalidError("acquire", strings.Join(names, ","),
+			"the client was not made by Open or New; for tests fakelock.New makes one")
 		return
 	}
 	ls.client, ls.primitive, ls.name, ls.names, ls.config = c, p, strings.Join(names, ","), names, c.config.lock
@@ -48,13 +48,17 @@ func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Opt
 	case problem != "":
 		ls.err = invalidError("acquire", ls.name, "%s", problem)
 	case p != node.Mutex && ls.config.minHold > 0:
-		ls.err = invalidError("acquire", ls.name, "WithMinHold(%v) is for mutexes and groups only, this is a %v", ls.config.minHold, p)
+		ls.err = invalidError("acquire", ls.name,
+			"WithMinHold(%v) is for mutexes and groups only, this is a %v",
+			ls.config.minHold, p)
 	case p != node.Mutex && p != node.Writer && ls.config.fence != nil:
-		ls.err = invalidError("acquire", ls.name, "WithFence is for mutexes, groups and writers, whose tokens are in order; this is a %v: give it WithFence(nil)", p)
+		ls.err = invalidError("acquire", ls.name,
+			"WithFence is for mutexes, groups and writers, whose tokens are in order; "+
+				"this is a %v: give it WithFence(nil)", p)
 	}
 }
 
-// setKeys sets the keys of name i.
+// setKeys validates name and stores its keys at index i.
 func (ls *lockSpec) setKeys(i int, name string) error {
 	switch {
 	case name == "":
@@ -71,7 +75,8 @@ func (ls *lockSpec) setKeys(i int, name string) error {
 	}
 	ls.keys[i] = keys
 	if ls.client.slotted && hashslot.Of(ls.keys[i].Lock) != hashslot.Of(ls.keys[0].Lock) {
-		return invalidError("acquire", ls.name, "%q and %q are in different slots of a cluster: give the names a common hash tag, as in {orders}:1", ls.names[0], name)
+		return invalidError("acquire", ls.name, "%q and %q are in different slots of a cluster: "+
+			"give the names a common hash tag, as in {orders}:1", ls.names[0], name)
 	}
 	return nil
 }
@@ -90,10 +95,10 @@ func (ls *lockSpec) request() quorum.Request {
 	}
 }
 
-// isFair reports whether the lock is granted strictly in order.
+// isFair reports whether the lock is granted in FIFO order.
 func (ls *lockSpec) isFair() bool { return ls.config.fair || ls.primitive != node.Mutex }
 
-// beginOp enters the engine. It returns an error if no attempt can be made.
+// beginOp validates a call and registers it with the engine. On success the caller must call engine.EndOp.
 func (ls *lockSpec) beginOp(ctx context.Context) error {
 	switch {
 	case ls.err != nil:
@@ -110,7 +115,7 @@ func (ls *lockSpec) beginOp(ctx context.Context) error {
 	return nil
 }
 
-// validationError returns what is wrong with the lock. If it is the name, the error matches ErrInvalidName.
+// validationError returns ls.err, as ErrInvalidName if a name is at fault.
 func (ls *lockSpec) validationError() error {
 	e, ok := errors.AsType[*Error](ls.err)
 	if !ok || !slices.ContainsFunc(ls.names, ls.isInvalidName) {

@@ -7,32 +7,30 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Mutex is a lock that one can hold at a time. It is only a name and its options, so it costs little, and you can make
-// a new one for each use. It is safe for concurrent use.
+// Mutex is a distributed mutual exclusion lock. It holds only a name and options, so it is cheap to create one per use.
+// It is safe for concurrent use.
 //
-// Every Acquire returns a lease of its own. A mutex is not re-entrant: if you acquire it twice, the second call waits
-// for the first lease to end.
+// Each acquisition returns its own [Lease]. A Mutex is not reentrant: a second Acquire waits for the first lease to
+// end, or fails with [ErrWouldDeadlock].
 type Mutex struct{ spec lockSpec }
 
-// Mutex returns the lock called name, which is any 1 to 512 bytes. It does no I/O. If the name or an option is not
-// acceptable, the first call of the mutex returns an error that matches ErrInvalid.
+// Mutex returns the mutex with the given name, of 1 to [MaxNameLen] bytes. It does no I/O. If the name or an option is
+// invalid, the methods of the result fail with [ErrInvalid].
 func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 	m := new(Mutex)
 	m.spec.init(c, node.Mutex, []string{name}, opts)
 	return m
 }
 
-// Acquire waits until it gets the lock, ctx ends, WithWait is reached, or the attempts of WithRetry are used up. It
-// also waits through an outage. It only gives up if trying again cannot help, because most masters refuse the password,
-// for example.
+// Acquire blocks until it holds the lock, ctx is done, or a limit of [WithWait] or [WithRetry] is reached. It retries
+// through outages, but not after a permanent error, such as a majority of the masters rejecting the password.
 //
-// On success a majority of the masters has granted the lock. Lease.Validity tells how long you have it. Its fencing
-// token is greater than all earlier ones of the name. ctx only limits the wait: the lease goes on when ctx ends.
+// On success a majority has granted the lock, and the caller must call [Lease.Release]. ctx bounds only the wait, not
+// the lease. Unlike in [Do], the lease is not extended unless [WithAutoExtend] is set.
 //
-// On failure nothing stays locked, and the lease is nil. The error tells what ended the wait: it matches the error of
-// ctx, ErrWaitExpired, ErrAttemptsExhausted or ErrClosed. It also tells what the last attempt met: ErrNotAcquired if
-// somebody else held the lock, or ErrNoQuorum if too few masters answered. ErrInvalid, ErrWouldDeadlock and
-// ErrNotFenced are returned without further attempts.
+// On failure the lease is nil and partial grants are rolled back. The error matches what ended the wait (the context's
+// error, [ErrWaitExpired], [ErrAttemptsExhausted] or [ErrClosed]) and the outcome of the last attempt, if any
+// ([ErrNotAcquired] or [ErrNoQuorum]). [ErrInvalid], [ErrWouldDeadlock] and [ErrNotFenced] are not retried.
 func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acquire(ctx) }
 
 // TryAcquire acquires the lock if it is free, and does not wait for a holder. If several callers try at once and a
@@ -43,54 +41,53 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acq
 // beyond that only while new competitors keep appearing, up to 20 node timeouts after the call.
 //
 // The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well
-// if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters answered.
+// if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters replied.
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.tryAcquire(ctx) }
 
-// Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder id, a greater fencing
+// Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder ID, a greater fencing
 // token, and the full TTL and other options of m. Resume does not wait. No other caller has held the lock in between,
 // provided that the detached lease would still be valid and no other attempt to resume it was rolled back.
 //
 // At most one Resume of a handle succeeds. Later ones, and those after the lock has expired, fail with [ErrLeaseLost].
-// Of concurrent calls one normally wins. If they split the vote, all fail with ErrLeaseLost, and the lock is free by the
-// end of its TTL at the latest. That error therefore does not prove that another process is doing the work.
+// Of concurrent calls one normally wins. If they split the vote, all fail with [ErrLeaseLost], and the lock is free by
+// the end of its TTL at the latest. That error therefore does not prove that another process is doing the work.
 //
 // The error matches [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or
-// the error of ctx you may retry, but the handle is spent if the failed call reached a majority of the masters.
+// the error of ctx the call may be retried, but the handle is spent if the failed call reached a majority of the
+// masters.
 func (m *Mutex) Resume(ctx context.Context, handle string) (*Lease, error) {
 	return m.spec.resume(ctx, handle)
 }
 
-// Inspect tells who holds the lock on each master, and how many wait for it. It changes nothing. It is for people: see
-// [Status]. If fewer than a majority of the masters answer, you get both their answers and an error that matches
-// ErrNoQuorum.
+// Inspect reports the lock's holders on each master and the number of waiters, without changing anything. If fewer than
+// a majority of the masters reply, it returns both a partial [Status] and an error that matches [ErrNoQuorum].
 func (m *Mutex) Inspect(ctx context.Context) (*Status, error) { return m.spec.inspect(ctx) }
 
-// ForceRelease takes the lock away from its holder, on all masters. The next in line gets it at once. This also works
-// if the holder has died or uses another library, and for what is left of a minimum hold. holder is the [Holder.ID]
-// from Inspect, the Lease.Holder, or the value of the lock's key.
+// ForceRelease removes a holder from all masters and wakes the next waiter. It also works for a crashed holder, a lock
+// taken by another library, and the remainder of a minimum hold. holder is a [Holder.ID], a [Lease.Holder], or the
+// value of the lock's key.
 //
-// Only people should call this, not programs. A holder that is alive finds out when it extends its lease, or when that
-// ends. Until then two may work at the same time, and only fencing tokens protect your data.
+// ForceRelease is meant for operators, as it breaks mutual exclusion: a live holder notices only when its lease is
+// extended, verified or expires. Until then only fencing tokens protect the data.
 //
-// It returns nil if the holder is gone from a majority of the masters. The error matches ErrReleased if no master knew
-// the holder, and ErrNoQuorum if too few masters answered.
+// It returns nil if the holder is gone from a majority of the masters. The error matches [ErrReleased] if no master
+// knew the holder, and [ErrNoQuorum] if too few replied.
 func (m *Mutex) ForceRelease(ctx context.Context, holder string) error {
 	return m.spec.forceRelease(ctx, holder)
 }
 
-// Group is a lock on several names: you get all of them or none. While you hold it, nobody else can hold a mutex or a
-// group with one of these names. Use it like a Mutex.
+// Group is a lock on several names that are acquired atomically: all or none. It excludes every [Mutex] and Group that
+// shares a name with it. It is safe for concurrent use.
 //
 // By default a group can starve: it needs all its names to be free at once, which may never happen while other callers
 // keep them busy. To prevent that, set [WithFair] on the group and on every lock that shares a name with it.
 type Group struct{ spec lockSpec }
 
-// Group returns a lock on all names. Their order does not matter, and callers whose groups overlap cannot deadlock. A
-// name that is given twice counts once. A group needs as many round trips as a mutex.
+// Group returns a lock on all of names. Order and duplicates are ignored, and overlapping groups cannot deadlock. A
+// group takes as many round trips as a mutex.
 //
-// It does no I/O. The first call of the group returns an error that matches ErrInvalid if there are no names, if there
-// are more than [MaxNames], or if a name or an option is not acceptable. If a master is a cluster, all names must be in
-// the same slot.
+// Group does no I/O. The methods of the result fail with [ErrInvalid] if there are no names or more than [MaxNames], or
+// if a name or option is invalid. If a master is a cluster, all names must share a hash slot.
 func (c *Client) Group(names []string, opts ...Option) *Group {
 	if len(names) == 0 {
 		return &Group{lockSpec{client: c, err: invalidError("acquire", "", "a group needs at least one name")}}
@@ -99,21 +96,22 @@ func (c *Client) Group(names []string, opts ...Option) *Group {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if len(names) > MaxNames {
-		return &Group{lockSpec{client: c, err: invalidError("acquire", "", "the group has %d names, the maximum is %d", len(names), MaxNames)}}
+		err := invalidError("acquire", "", "the group has %d names, the maximum is %d", len(names), MaxNames)
+		return &Group{lockSpec{client: c, err: err}}
 	}
 	g := new(Group)
 	g.spec.init(c, node.Mutex, names, opts)
 	return g
 }
 
-// Acquire waits until it holds all names, as Mutex.Acquire does for one.
+// Acquire blocks until it holds all names. See [Mutex.Acquire].
 //
-// You get one lease for all of them. Its token is greater than all earlier ones of each name. If a majority of the
-// masters has lost one of the names, the whole lease is lost, and the error says which name it was. If Acquire fails,
-// nothing stays locked, and the votes of the error say which name somebody else held.
+// One lease covers the group. Its token exceeds the earlier tokens of every name, and it is lost, with an error that
+// gives the name, if a majority of the masters loses any one. On failure no name stays locked, and the [Error]'s votes
+// identify the contended name.
 func (g *Group) Acquire(ctx context.Context) (*Lease, error) { return g.spec.acquire(ctx) }
 
-// TryAcquire tries to get all names and does not wait, as Mutex.TryAcquire does for one.
+// TryAcquire acquires all names if they are free. See [Mutex.TryAcquire].
 func (g *Group) TryAcquire(ctx context.Context) (*Lease, error) { return g.spec.tryAcquire(ctx) }
 
 // Resume takes over a detached group with the same names, as [Mutex.Resume] does.
@@ -121,10 +119,10 @@ func (g *Group) Resume(ctx context.Context, handle string) (*Lease, error) {
 	return g.spec.resume(ctx, handle)
 }
 
-// Inspect tells who holds the names, as Mutex.Inspect does.
+// Inspect reports who holds the names. See [Mutex.Inspect].
 func (g *Group) Inspect(ctx context.Context) (*Status, error) { return g.spec.inspect(ctx) }
 
-// ForceRelease takes the names away from a holder, as Mutex.ForceRelease does.
+// ForceRelease removes a holder from the names. See [Mutex.ForceRelease].
 func (g *Group) ForceRelease(ctx context.Context, holder string) error {
 	return g.spec.forceRelease(ctx, holder)
 }

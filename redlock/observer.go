@@ -11,15 +11,15 @@ import (
 	"github.com/redquorum/locks/internal/dispatch"
 )
 
-// Observer is called for everything that happens to a client's locks and masters. It gets one event at a time, in
-// order, a few milliseconds later. It runs in its own goroutine, so only Shutdown waits for it. If it falls behind by
-// more than 65,536 events, it misses some. If it panics, it still gets the next event. The log tells of both.
+// Observer receives the events of a client, one at a time, in order, and a few milliseconds after they occur. It runs
+// on its own goroutine and never delays a lock operation. Events are dropped if it falls more than 65,536 behind, and a
+// panic is recovered; both are logged.
 //
-// ctx has the values of the context that the lock was acquired with, but does not end with it. For a NodeEvent or
-// a QuorumEvent it has no values. Some web frameworks reuse their context for the next request: then use Client.ObserveWith.
+// ctx has the values, but not the cancellation, of the context passed to Acquire. It is empty for a [NodeEvent] or
+// [QuorumEvent]. If a web framework recycles its contexts, use [Client.ObserveWith].
 type Observer func(ctx context.Context, e Event)
 
-// WithObserver adds an observer that gets all events from the beginning. See Client.Observe.
+// WithObserver registers o for the lifetime of the client. It may be given more than once. See [Client.Observe].
 func WithObserver(o Observer) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		if o != nil {
@@ -28,19 +28,20 @@ func WithObserver(o Observer) ClientOption {
 	})
 }
 
-// Observe calls o for every event from now on, until you call detach. You can add any number of observers.
+// Observe registers o for all subsequent events, until detach is called. A client may have any number of observers.
 //
-// detach returns when o has got all earlier events. After that, o is not called again. If o hangs, or calls detach
-// itself, detach returns after two seconds. Shutdown and Close also wait for o, for two seconds at most.
+// detach waits until o has received the earlier events, after which o is not called again. It waits at most two
+// seconds, in case o blocks or calls detach itself. [Client.Shutdown] waits likewise.
 func (c *Client) Observe(o Observer) (detach func()) {
 	return c.ObserveWith(nil, o)
 }
 
-// ObserveWith is Observe for an observer that needs values of the callers' contexts. Use it if a web framework reuses
-// contexts for the next request, as gin does.
+// ObserveWith is like [Client.Observe] for an observer that needs values from contexts that are recycled after a
+// request, as in gin.
 //
-// keep is called with the context of every Acquire and TryAcquire, which wait for it. It returns the context with the
-// values that o needs, added by context.WithValue. The events and the context of the lease then have them.
+// keep is called synchronously with the context of every acquisition. It should copy the values that o needs with
+// [context.WithValue] and return the result, from which the contexts of the events and the lease derive. It must not
+// add or detach observers.
 func (c *Client) ObserveWith(keep func(ctx context.Context) context.Context, o Observer) (detach func()) {
 	if c.config == nil || o == nil {
 		return func() {}
@@ -68,11 +69,11 @@ func (c *Client) ObserveWith(keep func(ctx context.Context) context.Context, o O
 
 // observerSet has the observers of a client.
 type observerSet struct {
-	mu          sync.RWMutex
+	mu          sync.RWMutex // acquired after Lease.mu or the health tracker's mutex, and before any queue's
 	subscribers []*subscriber
 }
 
-// subscriber is an observer with the events that it has not got yet.
+// subscriber is an observer with its undelivered events.
 type subscriber struct {
 	dispatch.Queue[envelope]
 	keep       func(ctx context.Context) context.Context // nil: there is none
@@ -108,7 +109,7 @@ func (set *observerSet) captureValues(ctx context.Context) context.Context {
 	return ctx
 }
 
-// flush waits until the observers have got all events, or ctx ends.
+// flush waits until all events are delivered or ctx is done.
 func (set *observerSet) flush(ctx context.Context) {
 	set.mu.RLock()
 	subscribers := slices.Clone(set.subscribers)
@@ -118,8 +119,8 @@ func (set *observerSet) flush(ctx context.Context) {
 	}
 }
 
-// emit passes an event to every observer. It does not wait for them, so the caller may hold locks. event is called only
-// if there are observers.
+// emit queues an event for every observer without blocking, so the caller may hold locks. The event is built only if
+// there are observers.
 func (c *Client) emit(ctx context.Context, event func() Event) {
 	c.observers.mu.RLock()
 	defer c.observers.mu.RUnlock()
@@ -130,7 +131,8 @@ func (c *Client) emit(ctx context.Context, event func() Event) {
 	for _, sub := range c.observers.subscribers {
 		if !sub.Put(item) {
 			sub.warnedSlow.Do(func() {
-				c.config.logs.Log(slog.LevelError, "redlock: an observer is too slow and misses events; logged once", slog.Int("behind", dispatch.Capacity))
+				c.config.logs.Log(slog.LevelError, "redlock: an observer is too slow and misses events; logged once",
+					slog.Int("behind", dispatch.Capacity))
 			})
 		}
 	}

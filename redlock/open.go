@@ -16,26 +16,23 @@ import (
 	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
-// New returns a client that locks on your Redis clients, one for each master. It does no I/O.
+// New returns a client for the masters behind existing go-redis clients, one per master. It does no I/O. The caller
+// keeps ownership of those clients, and should close them after the returned one.
 //
-// Use 3 or 5 masters: one of three may fail, or two of five. They must be independent of each other, not replicas or
-// shards. You can pass
+// Use 3 or 5 independent masters, not replicas or shards; they tolerate 1 or 2 failures. Each element of nodes is one
+// of:
 //
-//   - a *redis.Client, also one from redis.NewFailoverClient. The lock client opens its own connections to the same
-//     server, with the same credentials, dialer and OnConnect. It has its own time limits and retries, so yours can
-//     suit a cache. The client's hooks and Limiter do not see lock commands: use [WithObserver] for metrics and traces.
-//     Connections from a custom Dialer must support deadlines.
-//   - a *redis.ClusterClient. The whole cluster counts as one master. The lock client uses it as it is, with its
-//     limits. A shard that does not answer does not hold up the others.
-//   - any other redis.UniversalClient, such as a type of yours that embeds a *redis.Client. It is used as it is too, and
-//     treated as a cluster, as it may be one: all names of a group must be in the same slot, and there is no restart
-//     guard. For a standalone server, pass the underlying *redis.Client. A client that switches between independent
-//     databases, such as a MultiDBClient, breaks mutual exclusion.
+//   - A [*redis.Client], including one from [redis.NewFailoverClient]. New copies its address, credentials, dialer and
+//     OnConnect for dedicated connections with their own timeouts and retries. Its hooks and Limiter do not see lock
+//     commands; use [WithObserver] for metrics and traces. Connections from a custom Dialer must support deadlines.
+//   - A [*redis.ClusterClient], which counts as one master and is used directly, with its own limits. An unresponsive
+//     shard does not delay the others.
+//   - Any other [redis.UniversalClient], such as a wrapper. It is used directly and treated as a cluster: the names of
+//     a group must share a hash slot, and the restart guard is off. For a standalone server, pass the underlying
+//     client. A client that switches between independent databases, such as a MultiDBClient, breaks mutual exclusion.
 //
-// Your clients stay yours. Close them after the lock client.
-//
-// The error matches ErrInvalid if there are no masters, a client is nil, two clients are the same or have the same
-// address, a client is a *redis.Ring, or an option is not acceptable.
+// The error matches [ErrInvalid] if nodes is empty, a client is nil or a [*redis.Ring], two clients are identical or
+// share an address, or an option is invalid.
 func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, error) {
 	config, err := newClientConfig("new", len(nodes), opts)
 	if err != nil {
@@ -52,10 +49,10 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 	return connect("new", config, specs)
 }
 
-// Open returns a client that locks on the masters at these URLs, one for each master. It opens its own connections, but
-// only when they are needed: so it succeeds even if a master is down. Client.Health checks that.
+// Open returns a client for the masters at urls, one URL per master. It connects lazily, so it succeeds even if masters
+// are down; [Client.Health] checks them.
 //
-// [New] says which masters to use. Each has one of these forms:
+// Use 3 or 5 independent masters, not replicas or shards. A URL has one of these forms:
 //
 //	host:port
 //	redis://user:password@host:port/db
@@ -67,21 +64,20 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 // [redis.ParseFailoverURL] and [redis.ParseClusterURL]. In a Sentinel URL, credentials before the host are for the
 // Sentinels, and those in the parameters for the master.
 //
-// The error matches ErrInvalid if there are no URLs, a URL is malformed, two have the same address, or an option is not
-// acceptable. It does not show a malformed URL, as there may be a password in it.
+// The error matches [ErrInvalid] if urls is empty, a URL is malformed, two share an address, or an option is invalid.
+// It never quotes a malformed URL, which may contain a password.
 func Open(urls []string, opts ...ClientOption) (*Client, error) {
 	return open(&env.Settings{URLs: urls}, opts)
 }
 
-// OpenEnv is [Open] with settings from the environment. REDLOCK_NODES has the masters' addresses, separated by commas
-// or white space. All other variables are optional: docs/operations.md lists them. The command redlock reads the same
-// variables. opts win over the environment.
+// OpenEnv is like [Open] but reads its settings from the environment, as the redlock command does. REDLOCK_NODES lists
+// the masters' addresses, separated by commas or white space. The other variables are optional; see docs/operations.md.
+// Options take precedence over the environment.
 //
-// White space around a value is removed, and an empty value counts as none. So for keys without a prefix, use
-// WithKeyPrefix("").
+// Values are trimmed, and an empty value counts as unset. For keys without a prefix, pass "" to [WithKeyPrefix].
 //
-// The error matches ErrInvalid if a variable is not acceptable, and in the cases of Open. It names the variable, and
-// never shows a password.
+// The error matches [ErrInvalid] if a variable is invalid, and in the cases listed for Open. It names the variable and
+// never contains a password.
 func OpenEnv(opts ...ClientOption) (*Client, error) {
 	s := env.Settings{Prefix: defaultPrefix}
 	if err := s.Read(); err != nil {
@@ -96,7 +92,8 @@ func OpenEnv(opts ...ClientOption) (*Client, error) {
 // openSettings applies s, and then opts.
 func openSettings(s *env.Settings, opts ...ClientOption) (*Client, error) {
 	fromEnv := []ClientOption{
-		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, defaultLabel())), WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
+		WithKeyPrefix(s.Prefix), WithLabel(cmp.Or(s.Label, defaultLabel())),
+		WithTTL(s.TTL), WithMaxTTL(s.MaxTTL), WithNodeTimeout(s.NodeTimeout),
 	}
 	if s.RestartGuard != env.Auto {
 		fromEnv = append(fromEnv, WithRestartGuard(s.RestartGuard == env.On))
@@ -125,14 +122,13 @@ func open(s *env.Settings, opts []ClientOption) (*Client, error) {
 	return c, nil
 }
 
-// nodeSpec is a master that has no connection yet.
+// nodeSpec describes how to reach a master.
 type nodeSpec struct {
 	env.Master                       // zero: client is used as it is
 	client     redis.UniversalClient // the user's; nil for a URL
 	addresses  []string              // as far as they are known
 }
 
-// usesSentinel reports whether a Sentinel tells where the master is.
 func (s nodeSpec) usesSentinel() bool {
 	return s.Sentinel != nil || s.Server != nil && s.Server.Addr == redisnode.FailoverAddr
 }
@@ -140,7 +136,7 @@ func (s nodeSpec) usesSentinel() bool {
 // isSlotted reports whether the master is or may be a cluster.
 func (s nodeSpec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
 
-// nodeSpecOf returns the spec for a user's client, or says why it cannot be used.
+// nodeSpecOf describes a user's client, or returns why it is unusable.
 func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 	if v := reflect.ValueOf(c); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 		return nodeSpec{}, "the client is nil"
@@ -159,7 +155,7 @@ func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 	}
 }
 
-// connect checks that all masters are different, and makes the client.
+// connect rejects duplicate masters and creates the client.
 func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error) {
 	if len(specs) == 0 {
 		return nil, invalidError(op, "", "no masters; pass 3 or 5")
@@ -169,9 +165,11 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 			shared := slices.IndexFunc(a.addresses, func(addr string) bool { return slices.Contains(b.addresses, addr) })
 			switch {
 			case a.client != nil && sameClient(a.client, b.client):
-				return nil, invalidError(op, "", "masters %d and %d are the same client; pass one client for each master", j+1, i+1)
+				return nil, invalidError(op, "", "masters %d and %d are the same client; pass one client for each master",
+					j+1, i+1)
 			case shared >= 0:
-				return nil, invalidError(op, "", "masters %d and %d have the same address %s; pass each master once", j+1, i+1, a.addresses[shared])
+				return nil, invalidError(op, "", "masters %d and %d have the same address %s; pass each master once",
+					j+1, i+1, a.addresses[shared])
 			}
 		}
 	}
@@ -206,7 +204,7 @@ func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Du
 	}
 }
 
-// sameClient reports whether both are the sameClient client. If their type cannot be compared, they are not.
+// sameClient reports whether a and b are identical. Values of incomparable types never are.
 func sameClient(a, b redis.UniversalClient) bool {
 	return reflect.ValueOf(a).Comparable() && any(a) == any(b)
 }

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// Limits and defaults of the settings.
+// Limits on names and durations.
 const (
 	// MaxNameLen is the maximum length of a name, in bytes.
 	MaxNameLen = 512
@@ -19,11 +19,11 @@ const (
 	// MaxNames is the maximum number of names in a group.
 	MaxNames = 1000
 
-	// MinDuration is the minimum for a TTL and all other durations, unless their option says otherwise. It also catches
-	// a number without a unit: WithTTL(30) means 30 nanoseconds.
+	// MinDuration is the minimum of a TTL and, unless documented otherwise, of every other duration. It catches a
+	// missing unit, as in WithTTL(30).
 	MinDuration = 10 * time.Millisecond
 
-	// MaxDuration is the maximum for all durations: ten years. Where an option allows "for ever" or "no limit", pass 0.
+	// MaxDuration is the maximum of every duration: ten years. Options that can be unlimited take 0 for that.
 	MaxDuration = 10 * 365 * 24 * time.Hour
 
 	defaultTTL         = 10 * time.Second
@@ -38,13 +38,13 @@ const (
 	defaultMaxDelay   = 5 * time.Second
 )
 
-// ClientOption is a setting of New or Open.
+// ClientOption configures a [Client].
 //
-// A duration or factor of 0 means the default, unless the option says otherwise. So you can take settings from a struct
-// with empty fields, and undo for one lock what you have set for the client.
+// A zero duration or factor selects the default unless documented otherwise, so unset configuration fields can be
+// passed as they are, and a lock can reset a client-wide setting.
 type ClientOption interface{ applyClient(c *clientConfig) }
 
-// Option is a setting of one lock. If you pass it to New or Open, it is the default for all locks of the client.
+// Option configures a lock. Passed to [Open] or [New], it sets the default for all locks of the client.
 type Option interface {
 	ClientOption
 	applyLock(c *lockConfig)
@@ -59,7 +59,7 @@ type clientOption func(c *clientConfig)
 
 func (o clientOption) applyClient(c *clientConfig) { o(c) }
 
-// durationOption returns an option for one durationOption of a lock.
+// durationOption returns an option for one duration of a lock.
 func durationOption(option string, d time.Duration, field func(c *lockConfig) *time.Duration) Option {
 	return lockOption(func(c *lockConfig) {
 		c.rejectOutOfRange(option, d)
@@ -67,19 +67,20 @@ func durationOption(option string, d time.Duration, field func(c *lockConfig) *t
 	})
 }
 
-// WithTTL sets how long a lock stays taken if nobody extends it. So this is how long others wait after its holder has
-// died. Default 10 s, at least 10 ms, in whole milliseconds.
+// WithTTL sets how long a lock lasts unless it is extended, and thus how long others wait after its holder crashes. It
+// is truncated to milliseconds and must be at least [MinDuration]. The default is 10 seconds.
 func WithTTL(d time.Duration) Option {
 	return durationOption("WithTTL", cmp.Or(d, defaultTTL), func(c *lockConfig) *time.Duration { return &c.ttl })
 }
 
-// WithWait limits how long Acquire waits. After that the error matches ErrWaitExpired, and also ErrNotAcquired or
-// ErrNoQuorum. Default, also for 0: Acquire waits until its context ends.
+// WithWait limits how long Acquire and [Do] wait for the lock. Unlike a context deadline, it does not limit the work
+// done under the lock. On timeout the error matches [ErrWaitExpired], and [ErrNotAcquired] or [ErrNoQuorum]. The
+// default, 0, waits until the context is done.
 func WithWait(d time.Duration) Option {
 	return durationOption("WithWait", d, func(c *lockConfig) *time.Duration { return &c.wait })
 }
 
-// WithRetry sets how often and when Acquire tries again.
+// WithRetry sets the number and timing of Acquire's attempts. The default is the zero [RetryPolicy].
 func WithRetry(p RetryPolicy) Option {
 	return lockOption(func(c *lockConfig) {
 		c.reject(p.problem())
@@ -87,64 +88,65 @@ func WithRetry(p RetryPolicy) Option {
 	})
 }
 
-// WithAutoExtend sets whether a lease extends itself until it is released or lost, or reaches WithMaxHold. Default: it
-// does in Do, TryDo and Lead, but not if you call Acquire or TryAcquire yourself.
+// WithAutoExtend sets whether a lease is extended in the background until it is released or lost, or reaches
+// [WithMaxHold]. By default it is on in [Do], [TryDo] and [Lead], and off for direct calls of Acquire, TryAcquire and
+// Resume.
 func WithAutoExtend(on bool) Option {
 	return lockOption(func(c *lockConfig) { c.autoExtend = &on })
 }
 
-// WithExtendInterval sets the maximum time between two automatic extensions. Default: a third of the TTL. The interval
-// and the node timeout (WithNodeTimeout) must together be shorter than the TTL.
+// WithExtendInterval sets the maximum time between automatic extensions. The default is a third of the TTL. The
+// interval plus [WithNodeTimeout] must be less than the TTL minus the drift allowance.
 //
-// The actual time varies, so that leases from the same moment are not extended all at once. The first extension comes
-// after 50 to 100 % of the interval, later ones after 90 to 100 %. If an extension fails, the next one comes sooner.
+// Jitter spreads the load: the first extension occurs after 50% to 100% of the interval, and later ones after 90% to
+// 100%. A failed extension is retried sooner.
 func WithExtendInterval(d time.Duration) Option {
 	return durationOption("WithExtendInterval", d, func(c *lockConfig) *time.Duration { return &c.interval })
 }
 
-// WithMaxHold ends a lease after d, even if it was extended. Its context ends with a cause that matches ErrLeaseLost,
-// and the lock is free. So a holder that is stuck cannot block others for longer. Default, also for 0: no limit.
+// WithMaxHold ends a lease after d regardless of extensions, so that a stuck holder cannot block others indefinitely.
+// The lease's context is canceled with [ErrLeaseLost] and the lock is released. The default, 0, means no limit.
 func WithMaxHold(d time.Duration) Option {
 	return durationOption("WithMaxHold", d, func(c *lockConfig) *time.Duration { return &c.maxHold })
 }
 
-// WithMinHold keeps the lock taken for at least d after you acquired it, even if you release or lose it earlier. Nobody
-// can get it in that time. Use it for short jobs that every host starts: a job of 5 ms then runs only once, even if the
-// hosts' clocks differ by a second. Default, also for 0: no minimum. If a job starts again and again, d must be shorter
-// than the time between two starts, or runs are skipped.
+// WithMinHold keeps a lock unavailable until d after its acquisition, even if it is released earlier. A short job that
+// every host starts then runs once, although the hosts' clocks differ. For a periodic job d must be less than the
+// period, or runs are skipped. The default, 0, means no minimum.
 //
-// If the holder dies, or Shutdown runs out of time, the lock is free after its TTL. d must not be longer than
-// WithMaxHold, and should not be longer than WithMaxTTL. Only mutexes and groups can have a minimum.
+// The minimum hold is written to the masters when the lease ends. If the holder crashes or cannot reach them, or
+// [Client.Shutdown] times out, the lock expires with its TTL instead.
+//
+// The option is valid only for mutexes and groups. d must not exceed [WithMaxHold], and should not exceed [WithMaxTTL].
 func WithMinHold(d time.Duration) Option {
 	return durationOption("WithMinHold", d, func(c *lockConfig) *time.Duration { return &c.minHold })
 }
 
-// WithFair sets whether a mutex or group is granted strictly in the order in which callers began to wait. All clients
-// must set it: callers without it still wait for the lock, but may jump the line. A waiter that has died is skipped
-// after 3 s.
+// WithFair sets whether a mutex or group is granted in strict FIFO order. All clients must set it; callers without it
+// are still mutually exclusive, but may bypass the queue. A crashed waiter is skipped after 3 seconds.
 //
-// Default: the order is not strict, as a waiter that does not answer within 0.1 s is skipped. Semaphores and read-write
-// locks are always fair.
+// By default the order is best effort: a waiter that does not respond within 100 ms is skipped. Semaphores and
+// read-write locks are always fair.
 func WithFair(on bool) Option {
 	return lockOption(func(c *lockConfig) { c.fair = on })
 }
 
-// WithFenceIdleTTL sets how long the masters remember the last token of a name that nobody uses. 0 means for ever.
-// Default 7 days. After that, new tokens are still greater as long as the clocks of clients and masters differ by less
-// than d.
+// WithFenceIdleTTL sets how long the masters keep the fencing counter of an unused name. The default is 7 days; 0 means
+// forever. After a counter expires, tokens still increase provided that the clocks of clients and masters differ by
+// less than d.
 func WithFenceIdleTTL(d time.Duration) Option {
 	return durationOption("WithFenceIdleTTL", d, func(c *lockConfig) *time.Duration { return &c.fenceIdle })
 }
 
-// WithKeyPrefix sets what the keys on the masters begin with. The key of a lock is PREFIX:NAME. If the prefix is "", it
-// is just NAME, as other Redlock libraries have it. Default "lock". All clients that share locks need the same prefix.
-// Leave out the colon: "x:" yields x::NAME, and a warning in the log.
+// WithKeyPrefix sets the prefix of all keys. A lock's key is PREFIX:NAME or, with an empty prefix, just NAME, as in
+// other Redlock libraries. The default is "lock". Clients that share locks must use the same prefix. Omit the colon:
+// "x:" yields x::NAME and logs a warning.
 func WithKeyPrefix(prefix string) ClientOption {
 	return clientOption(func(c *clientConfig) { c.prefix = prefix })
 }
 
-// WithDriftFactor sets by how much the speed of clocks may differ, as a part of the TTL. Your lease ends earlier by
-// this part and 2 ms: after 9.898 s if the TTL is 10 s. Default 0.01, which is 1 %. It must be below 0.5.
+// WithDriftFactor sets the tolerated difference between clock rates. A lease's validity is reduced by a drift allowance
+// of f × TTL + 2 ms. The default is 0.01, which leaves 9.898 s of a 10 s TTL. f must be in [0, 0.5).
 func WithDriftFactor(f float64) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		if math.IsNaN(f) || f < 0 || f >= 0.5 {
@@ -154,11 +156,11 @@ func WithDriftFactor(f float64) ClientOption {
 	})
 }
 
-// WithNodeTimeout limits how long a master may take to answer. If a connection has to be made first, it may take four
-// times as long. The timeouts of your own Redis clients do not count.
+// WithNodeTimeout limits the wait for a master's reply. A request that must connect first may take four times as long.
+// The limit is independent of the timeouts of clients passed to [New].
 //
-// Default: a tenth of the client's TTL, but at most 500 ms, and at most a third of the lock's TTL. The node timeout and
-// the extend interval (WithExtendInterval) must together be shorter than the TTL.
+// The default is the least of 500 ms, a tenth of the client's TTL and a third of the lock's TTL. The timeout plus
+// [WithExtendInterval] must be less than the TTL minus the drift allowance.
 func WithNodeTimeout(d time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		c.rejectOutOfRange("WithNodeTimeout", d)
@@ -166,9 +168,9 @@ func WithNodeTimeout(d time.Duration) ClientOption {
 	})
 }
 
-// WithLabel sets the name by which others see who holds a lock: in their error if they do not get it, and in Inspect.
-// It is up to 100 bytes of text, without control characters. Default: the host name and the process id, as in "web-3
-// (pid 4711)". For no label, pass "".
+// WithLabel sets the description of this client that others see in contention errors and in [Mutex.Inspect]. It is at
+// most 100 bytes of UTF-8 without control characters, and may be empty. The default is the host name and process ID, as
+// in "web-3 (pid 4711)".
 func WithLabel(label string) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		switch {
@@ -181,36 +183,37 @@ func WithLabel(label string) ClientOption {
 	})
 }
 
-// WithLogger sets the logger for events that no caller gets as an error:
+// WithLogger sets the logger for conditions that arise in the background:
 //
-//   - a master does not vote (and why), or votes again. If that changes often, it is logged once a minute.
-//   - there is no quorum, so nothing can be locked, or there is one again.
-//   - a lease was lost.
-//   - the number of masters is even, an address or the key prefix looks mistaken, or the restart guard cannot work.
+//   - A master stops or resumes voting. A flapping master is logged once a minute.
+//   - The quorum is lost or regained.
+//   - A lease is lost.
+//   - The number of masters is even, an address or the key prefix looks wrong, or the restart guard cannot work.
 //
-// Names of locks are attributes. Holder ids and passwords are never logged. Nobody waits for the logger, except
-// Shutdown for up to two seconds.
+// Lock names are attributes; holder IDs and passwords are never logged. Records are written asynchronously and in
+// order. Only [Client.Shutdown] and [Client.Close] wait for them, for at most two seconds.
 //
-// Default, also for nil: what slog.Default() returns at that moment. For silence, pass slog.New(slog.DiscardHandler).
+// The default, nil, uses [slog.Default] at the time of writing. To disable logging, use [slog.DiscardHandler].
 func WithLogger(l *slog.Logger) ClientOption {
 	return clientOption(func(c *clientConfig) { c.logger = l })
 }
 
-// WithRestartGuard sets whether a master that may have forgotten its locks stops voting until they have ended. That is
-// a master that has restarted, was flushed, or was a replica until now. Without the guard somebody else could get a
-// lock that is held. Default: on if there are three masters or more. It is refused for a single master, as only the
-// others know how long its locks last: see WithMaxTTL.
+// WithRestartGuard sets whether a master that may have lost data, by a restart, flush or promotion, is quarantined: it
+// does not vote until the locks it may have granted have expired. Without the guard, a held lock can be granted again.
+// It is on by default with three or more masters, and cannot be enabled with one, because it relies on the others. See
+// [WithMaxTTL].
 //
-// When you start a new set of masters, all of them vote at once. Turn the guard off in tests that flush their masters.
+// A newly deployed set of masters votes immediately. Disable the guard in tests that flush their masters.
 //
-// The guard is off for a master that denies INFO or reports no run_id. It is off for all masters if one of them is a
-// cluster, or turns out to check hash slots, as many managed services do. The log says so. Behind a proxy that shards
-// keys without checking slots, turn it off yourself.
+// The guard is off for a master that denies INFO or reports no run_id. It is off for all masters if one is a cluster or
+// checks hash slots, as many managed services do. Both cases are logged. Disable it explicitly behind a proxy that
+// shards keys without checking slots.
 func WithRestartGuard(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.guarded = &on })
 }
 
-// WithMaxTTL bounds the quarantine of a restarted master; it does not limit any TTL. Default 1 min.
+// WithMaxTTL bounds the quarantine of a restarted master (see [WithRestartGuard]). Despite its name, it does not limit
+// any TTL. The default is 1 minute.
 //
 // A master that may have lost locks does not vote until those that last up to d have ended. The other masters know when
 // that is; if too few of them do, it waits for d. A lock that lasts longer, by its TTL or [WithMinHold], is copied from
@@ -223,10 +226,10 @@ func WithMaxTTL(d time.Duration) ClientOption {
 	})
 }
 
-// RetryPolicy says how Acquire tries again while somebody else holds the lock. Fields that are 0 have their default.
+// RetryPolicy controls how Acquire retries a contended lock. Zero fields select their defaults.
 //
-// Acquire tries earlier if the lock is released or its TTL ends. If others are ahead in line, it tries less often, up
-// to MaxDelay.
+// Acquire retries early when the lock is released or expires, and backs off up to MaxDelay while other waiters are
+// ahead of it.
 type RetryPolicy struct {
 	Attempts   int           // maximum number of attempts; 0: no limit
 	Delay      time.Duration // time between two attempts; default 200 ms
@@ -235,20 +238,22 @@ type RetryPolicy struct {
 	MaxDelay   time.Duration // the delay does not grow beyond this; default 5 s, or Delay if that is longer
 }
 
-// problem says what is not acceptable, or returns "".
+// problem returns a validation message, or "".
 func (p RetryPolicy) problem() string {
 	filled := p.withDefaults()
 	switch {
 	case p.Attempts < 0:
 		return fmt.Sprintf("WithRetry: Attempts is %d, the minimum is 0 (no limit)", p.Attempts)
 	case p.Delay != 0 && (p.Delay < time.Millisecond || p.Delay > MaxDuration):
-		return fmt.Sprintf("WithRetry: Delay is %v, it must be between 1ms and %v (a number without a unit means nanoseconds)", p.Delay, MaxDuration)
+		return fmt.Sprintf(
+			"WithRetry: Delay is %v, it must be between 1ms and %v (a number without a unit means nanoseconds)", p.Delay, MaxDuration)
 	case p.Jitter < 0 || p.Jitter > filled.Delay:
 		return fmt.Sprintf("WithRetry: Jitter is %v, it must be between 0 and Delay, which is %v", p.Jitter, filled.Delay)
 	case math.IsNaN(p.Multiplier) || p.Multiplier != 0 && p.Multiplier < 1:
 		return fmt.Sprintf("WithRetry: Multiplier is %v, the minimum is 1", p.Multiplier)
 	case p.MaxDelay != 0 && (p.MaxDelay < filled.Delay || p.MaxDelay > MaxDuration):
-		return fmt.Sprintf("WithRetry: MaxDelay is %v, it must be between Delay, which is %v, and %v", p.MaxDelay, filled.Delay, MaxDuration)
+		return fmt.Sprintf("WithRetry: MaxDelay is %v, it must be between Delay, which is %v, and %v",
+			p.MaxDelay, filled.Delay, MaxDuration)
 	}
 	return ""
 }

@@ -12,21 +12,19 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Release frees the lock and ends the lease. It works even if ctx has ended, and ignores its deadline. With
-// WithMinHold, the lock stays taken for the rest of the minimum.
+// Release ends the lease and frees the lock, subject to [WithMinHold]. It ignores the cancellation and deadline of ctx,
+// so it is safe to defer. Whatever the result, the lease has ended and is no longer extended.
 //
-// It returns nil if you have held the lock until now. Otherwise the error matches
+// It returns nil if the lock was held until now and a majority of the masters has freed it. Otherwise the error matches
 //
-//   - ErrLeaseLost if you had lost it before. If somebody else holds it now, they keep it.
-//   - ErrNoQuorum if too few masters answered. The lock is free when its TTL has passed, or earlier: Release goes on
-//     asking in the background.
-//   - ErrReleased if it was released before. This does no harm.
+//   - [ErrLeaseLost] if the lease was already lost. A new holder is unaffected.
+//   - [ErrNoQuorum] if too few masters replied. The release is retried in the background, and the lock expires with its
+//     TTL at the latest.
+//   - [ErrReleased] if it was already released, which is harmless.
+//   - [ErrClosed] if the client has shut down.
 //
-// In every case the lease is over, and nothing extends it any more.
-//
-// Release returns when a majority of the masters has freed the lock. This normally takes one round trip, which
-// WithNodeTimeout limits; on stale connections it is repeated once. If the lease is being extended, Release waits for
-// that first. A client runs 512 releases at a time, and more have to wait.
+// Release normally takes one round trip, limited by [WithNodeTimeout] and repeated once on stale connections. It first
+// waits for an extension in flight, and queues if the client has too many releases in flight.
 func (l *Lease) Release(ctx context.Context) (err error) {
 	l = l.orNone()
 	endCall := l.spec.beginCall(ctx, "Release", l.spec.config.ttl)
@@ -46,7 +44,7 @@ func (l *Lease) Release(ctx context.Context) (err error) {
 	return err
 }
 
-// releaseClaim asks the masters to releaseClaim the lock of a lease that has just ended.
+// releaseClaim frees the lock of a lease that has just ended, and emits the result.
 func (l *Lease) releaseClaim(ctx context.Context) error {
 	began := time.Now()
 	res := l.claim.Release(ctx, l.remainingMinHold())
@@ -69,7 +67,10 @@ func (l *Lease) releaseClaim(ctx context.Context) error {
 		err = e
 	}
 	l.emit(func(a Acquisition, now time.Time) Event {
-		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(began), Took: now.Sub(began), Votes: l.spec.eventVotes(res), Err: err}
+		return ReleaseEvent{
+			Acquisition: a, Time: now, Held: l.heldAt(began), Took: now.Sub(began),
+			Votes: l.spec.eventVotes(res), Err: err,
+		}
 	})
 	return err
 }
@@ -82,23 +83,25 @@ func (l *Lease) remainingMinHold() time.Duration {
 	return max(0, l.spec.config.minHold-(l.client.clock.Since(l.acquireStart)-l.acquireTook))
 }
 
-// markLost ends the lease because it is lost, and logs this.
+// markLost ends the lease, and emits and logs its loss.
 func (l *Lease) markLost(votes []node.Vote, causes ...error) {
-	if l.client.engine.BeginOp() { // so that Shutdown waits until observers and the log know
+	if l.client.engine.BeginOp() { // so that Shutdown waits for the event and the log line
 		defer l.client.engine.EndOp()
 	}
 	if l.endAndReleaseAsync(votes, causes...) {
 		l.emit(func(a Acquisition, now time.Time) Event {
 			return LossEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: l.endErr}
 		})
-		l.client.config.logs.Log(slog.LevelWarn, "redlock: lease lost", slog.String("name", abbreviate(l.spec.name)), slog.String("reason", strings.TrimPrefix(l.endErr.detail(), ErrLeaseLost.Error()+": ")))
+		reason := strings.TrimPrefix(l.endErr.detail(), ErrLeaseLost.Error()+": ")
+		l.client.config.logs.Log(slog.LevelWarn, "redlock: lease lost",
+			slog.String("name", abbreviate(l.spec.name)), slog.String("reason", reason))
 	}
 }
 
-// endAndReleaseAsync ends the lease, and then frees what is left of the lock, without waiting for this. It returns false if the
-// lease was already over.
+// endAndReleaseAsync ends the lease and releases the lock in the background. It returns false if the lease had already
+// ended.
 func (l *Lease) endAndReleaseAsync(votes []node.Vote, causes ...error) bool {
-	if !l.client.engine.BeginOp() { // before the context ends, as the code that this wakes may close the client
+	if !l.client.engine.BeginOp() { // before canceling the context, which may cause the client to be closed
 		return l.end(votes, causes...) // the client is closed, so nothing can be sent
 	}
 	if !l.end(votes, causes...) {
@@ -106,15 +109,14 @@ func (l *Lease) endAndReleaseAsync(votes []node.Vote, causes ...error) bool {
 		return false
 	}
 	go func() {
-		l.opSem <- struct{}{} // an operation that is under way ends within the node timeout
+		l.opSem <- struct{}{} // an operation in flight ends within the node timeout
 		l.claim.ReleaseAsync(l.remainingMinHold())
 		l.endOp()
 	}()
 	return true
 }
 
-// end ends the lease for these causes. votes are the masters' answers, if they were asked. It returns false if the
-// lease was already over.
+// end ends the lease locally; votes may be nil. It returns false if the lease had already ended.
 func (l *Lease) end(votes []node.Vote, causes ...error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +130,7 @@ func (l *Lease) end(votes []node.Vote, causes ...error) bool {
 	return true
 }
 
-// checkHeld returns an error if the lease is over. It looks at the clock first, as the deadline may have passed since.
+// checkHeld is like endedError, but first ends an expired lease that the scheduler has not reached yet.
 func (l *Lease) checkHeld(op string) error {
 	if l.Validity() == 0 {
 		l.onDue()
@@ -136,7 +138,7 @@ func (l *Lease) checkHeld(op string) error {
 	return l.endedError(op)
 }
 
-// endedError returns an error if the lease is over, otherwise nil.
+// endedError returns the error for op if the lease has ended, or nil.
 func (l *Lease) endedError(op string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,14 +148,15 @@ func (l *Lease) endedError(op string) error {
 	return l.endedErrorLocked(op)
 }
 
-// endedErrorLocked returns the error of op on a lease that is over. The caller holds mu.
+// endedErrorLocked returns the error for op on an ended lease. The caller holds mu.
 func (l *Lease) endedErrorLocked(op string) error {
 	err := *l.endErr
 	err.Op = op
 	return &err
 }
 
-// handleFailedRound returns the error of a round that was not won. If the round shows that the lock is lost, it ends the lease.
+// handleFailedRound returns the error of a round that was not won. If the round shows that the lock is lost, it ends
+// the lease.
 func (l *Lease) handleFailedRound(ctx context.Context, op string, res quorum.Result) error {
 	if res.Refuted() {
 		l.markLost(res.Votes, fmt.Errorf("%w: most masters have lost %s", ErrLeaseLost, l.spec.refusedNames(res.Votes)))

@@ -12,17 +12,17 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Extend makes the lease last for ttl from now. If masters do not answer, it tries again until the lease is over or ctx
-// ends. On success a majority of the masters has extended the lock. The token stays the same. If ttl is shorter than
-// what was left, the lease ends earlier, but the lock may stay taken for as long as before.
+// Extend resets the lease to expire ttl from now, less the drift allowance, and keeps its token. It returns nil once a
+// majority of the masters has extended the lock, and retries through an outage until the lease ends or ctx is done. A
+// ttl below the remaining validity shortens the lease, although the masters may keep the lock as long as before.
 //
-// On failure the lease lasts no longer than before. The error matches
+// A failed call never lengthens the lease. The error matches
 //
-//   - ErrLeaseLost if the lease is over,
-//   - ErrReleased or ErrClosed if you have released the lock or closed the client,
-//   - ErrNoQuorum if too few masters answer,
-//   - the error of ctx if that ends first,
-//   - ErrInvalid if ttl is below MinDuration or above MaxDuration.
+//   - [ErrLeaseLost] if the lease is lost,
+//   - [ErrReleased] or [ErrClosed] if it was released or the client is closed,
+//   - [ErrNoQuorum] if too few masters reply,
+//   - the context's error if ctx is done first,
+//   - [ErrInvalid] if ttl is below [MinDuration] or above [MaxDuration].
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) (err error) {
 	l = l.orNone()
 	endCall := l.spec.beginCall(ctx, "Extend", ttl)
@@ -30,7 +30,7 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) (err error) {
 	return l.extend(ctx, ttl)
 }
 
-// extend is Extend without the witness.
+// extend is Extend without the call hook.
 func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 	if problem := checkDuration("Extend", ttl); problem != "" {
 		return invalidError("extend", l.spec.name, "%s", problem)
@@ -56,7 +56,7 @@ func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 	}
 }
 
-// extendOnce asks the masters once. retry says whether another attempt may succeed.
+// extendOnce makes one attempt, and reports whether another may succeed.
 func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, err error) {
 	if err := l.beginOp(ctx, "extend"); err != nil {
 		return false, err
@@ -70,13 +70,13 @@ func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, 
 	return l.finishExtension(ctx, x, res)
 }
 
-// sendExtension asks the masters for an extension. The caller has the turn.
+// sendExtension starts an extension round. The caller holds opSem.
 func (l *Lease) sendExtension(ttl time.Duration) *quorum.Extension {
 	l.shortenDeadline(ttl)
 	return l.claim.Extend(ttl)
 }
 
-// finishExtension applies the result of an extension, tells the observers, and gives the turn back.
+// finishExtension applies and emits the result of an extension, and releases opSem.
 func (l *Lease) finishExtension(ctx context.Context, x *quorum.Extension, res quorum.Result) (retry bool, err error) {
 	defer l.endOp()
 	defer func() { l.emitExtension(x, res, err) }()
@@ -88,7 +88,7 @@ func (l *Lease) finishExtension(ctx context.Context, x *quorum.Extension, res qu
 	return !res.Interrupted && !res.Refuted() && !isPermanent(res), l.handleFailedRound(ctx, "extend", res)
 }
 
-// emitExtension tells the observers how an extension has ended. If the lease is over, they know already.
+// emitExtension emits an ExtendEvent and, if due, a RiskEvent. An ended lease emits neither.
 func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +97,10 @@ func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error)
 	}
 	left := max(0, l.remaining())
 	l.emit(func(a Acquisition, now time.Time) Event {
-		return ExtendEvent{Acquisition: a, Time: now, Took: now.Sub(x.Began()), Left: left, Votes: l.spec.eventVotes(res), Err: err}
+		return ExtendEvent{
+			Acquisition: a, Time: now, Took: now.Sub(x.Began()), Left: left,
+			Votes: l.spec.eventVotes(res), Err: err,
+		}
 	})
 	switch {
 	case err == nil:
@@ -110,7 +113,7 @@ func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error)
 	}
 }
 
-// recordExtension counts extensions that failed because too few masters answered. They may explain a later loss.
+// recordExtension counts consecutive extensions without a quorum, to explain a later loss.
 func (l *Lease) recordExtension(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,8 +126,8 @@ func (l *Lease) recordExtension(res quorum.Result) {
 	}
 }
 
-// shortenDeadline moves the deadline to ttl from now if this is earlier. It comes before the request to the masters. So the
-// lease never lasts longer than the last request says, whatever happens to the answers.
+// shortenDeadline moves the deadline to ttl from now if that is earlier. It runs before the request is sent, so that
+// the lease never outlasts the latest request, even if the replies are lost.
 func (l *Lease) shortenDeadline(ttl time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,7 +136,7 @@ func (l *Lease) shortenDeadline(ttl time.Duration) {
 	}
 }
 
-// setDeadline sets the deadline, and makes sure that the next automatic extension comes earlier. The caller holds mu.
+// setDeadline sets the deadline and keeps the next renewal ahead of it. The caller holds mu.
 func (l *Lease) setDeadline(start drift.Instant, span time.Duration) {
 	l.start, l.span = start, span
 	if l.renewal.auto {
@@ -142,7 +145,7 @@ func (l *Lease) setDeadline(start drift.Instant, span time.Duration) {
 	l.reschedule()
 }
 
-// applyExtension sets the deadline of a successful extension. If the old deadline has passed meanwhile, the lease stays over.
+// applyExtension adopts the deadline of a successful extension. It never revives an expired lease.
 func (l *Lease) applyExtension(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,21 +155,21 @@ func (l *Lease) applyExtension(res quorum.Result) {
 }
 
 const (
-	// maxInflightRenewals is the maximum number of extensions that are under way. More would not fit into the masters' queues.
+	// maxInflightRenewals keeps renewals from overflowing the masters' send queues.
 	maxInflightRenewals = 2048
-	// pollInterval is how long the extender waits for one extension before it looks at the others.
+	// pollInterval is how long the renewer waits for the oldest renewal before it polls the others.
 	pollInterval = time.Millisecond
 	// minRetryDelay prevents a hot loop if masters fail and the leases are short.
 	minRetryDelay = 2 * time.Millisecond
-	// repairChecks is how often in each interval a lease checks whether a master needs a repair.
+	// repairChecks is the number of times per interval that a lease checks whether a master needs repair.
 	repairChecks = 4
 )
 
-// renewer extends the leases of a client. The agenda puts leases that are due into its line. One goroutine takes all
-// of them and asks the masters, so their messages travel together. It ends each extension as soon as it is decided, so
-// no lease waits for another. The goroutine exists only while it has work.
+// renewer performs the renewals (automatic extensions) of a client. One goroutine, which runs only while there is work,
+// sends all that are due, so that they are pipelined. It finishes each as soon as it is decided, so no lease waits for
+// another.
 type renewer struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // never held with another mutex
 	queue   []*Lease
 	running bool
 }
@@ -198,8 +201,8 @@ func (r *renewer) run() {
 	}
 }
 
-// dequeue returns the leases in line, as many as there is room for. If there are none, and no extension is under way, the
-// calling goroutine must end.
+// dequeue returns as many leases as maxInflightRenewals allows. If there are none and none is in flight, the calling
+// goroutine must exit.
 func (r *renewer) dequeue(inflight int) []*Lease {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,62 +210,62 @@ func (r *renewer) dequeue(inflight int) []*Lease {
 	r.running = n+inflight > 0
 	leases := r.queue[:n:n]
 	if r.queue = r.queue[n:]; len(r.queue) == 0 {
-		r.queue = nil // otherwise it would keep them in memory
+		r.queue = nil // release the backing array
 	}
 	return leases
 }
 
-// renewalState is the state of a lease's automatic extension. The lease's mu guards it.
+// renewalState is the renewal schedule of one lease. It is guarded by Lease.mu.
 type renewalState struct {
 	auto       bool          // the lease extends itself
-	queued     bool          // it is being extended, or waits for that
+	queued     bool          // a renewal is queued or in flight
 	began      drift.Instant // when the last extension began or failed
 	delay      time.Duration // time from then until the next one
-	checksLeft int           // how many checks for repairs are left until then
-	failures   int           // how many extensions in a row got too few answers
-	lastVotes  []node.Vote   // the answers to the last of them
-	atRisk     bool          // the observers know that extensions fail
+	checksLeft int           // repair checks before then
+	failures   int           // consecutive extensions without a quorum
+	lastVotes  []node.Vote   // of the last failure
+	atRisk     bool          // a RiskEvent was emitted since the last success
 }
 
 // startRenewing starts automatic extension. The caller holds mu.
 func (l *Lease) startRenewing() {
 	l.renewal.auto = true
-	l.renewal.restart(l.start, l.jitteredInterval(2)) // not from now: slow masters or a fence check may have used most of the TTL
+	// Not from now: slow masters or a fence check may have used most of the TTL.
+	l.renewal.restart(l.start, l.jitteredInterval(2))
 	l.reschedule()
 }
 
-// restart starts the delay until the next extension. After 1/16, 1/8, 1/4 and 1/2 of it, the lease checks whether a master
-// needs a repair.
+// restart begins the delay until the next renewal. Repair checks are due after 1/16, 1/8, 1/4 and 1/2 of it.
 func (r *renewalState) restart(from drift.Instant, delay time.Duration) {
 	r.began, r.delay, r.checksLeft = from, delay, repairChecks
 }
 
-// next is the time from the last extension to the next one, or to the next check for repairs.
+// next returns the time from began to the next renewal or repair check.
 func (r *renewalState) next() time.Duration { return r.delay >> r.checksLeft }
 
-// jitteredInterval is the time until the next extension. It is shorter than configured by a random time, up to one divisor-th of
-// the jitteredInterval. So leases from the same moment are not extended all at once.
+// jitteredInterval returns the extend interval, shortened at random by up to 1/divisor, so that leases acquired
+// together are not renewed together.
 func (l *Lease) jitteredInterval(divisor time.Duration) time.Duration {
 	return l.spec.config.interval - l.client.config.rand.Below(l.spec.config.interval/divisor+1)
 }
 
-// renewalAttempt is an automatic extension that has begun.
+// renewalAttempt is a renewal or repair check in flight.
 type renewalAttempt struct {
 	lease     *Lease
-	at        time.Time // when it began, by the time of timers
+	at        time.Time // when it began, by the runtime's timers
 	began     drift.Instant
 	regular   bool              // a regular extension, not only a check for repairs
-	extension *quorum.Extension // nil: the masters were not asked
+	extension *quorum.Extension // nil if nothing was sent
 	failed    bool
 }
 
-// beginRenewal begins an automatic extension. If it is only time for a check, it extends the lease only if a master needs a
-// repair. So if somebody else had a master for a moment, the lease gets this master long before the regular extension.
+// beginRenewal starts a renewal. A repair check extends the lease only if a master lacks the lock, which gains a master
+// that a competitor held briefly well before the regular renewal.
 func (l *Lease) beginRenewal() renewalAttempt {
 	x := renewalAttempt{lease: l, at: time.Now(), began: l.client.clock.Now()}
 	l.mu.Lock()
 	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.delay
-	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // not if it was stopped, or if Extend has made the lease longer
+	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // unless stopped, or lengthened by Extend
 	l.mu.Unlock()
 	if wanted && (x.regular || l.claim.NeedsRepair()) {
 		x.extension = l.trySendRenewal()
@@ -271,8 +274,8 @@ func (l *Lease) beginRenewal() renewalAttempt {
 	return x
 }
 
-// trySendRenewal asks the masters for an automatic extension. It returns nil if the lease is over, or if another operation is
-// under way, as other leases must not wait for that.
+// trySendRenewal starts an extension round. It returns nil if the lease has ended or has an operation in flight,
+// because waiting would delay other leases.
 func (l *Lease) trySendRenewal() *quorum.Extension {
 	select {
 	case l.opSem <- struct{}{}:
@@ -285,8 +288,8 @@ func (l *Lease) trySendRenewal() *quorum.Extension {
 	return l.sendExtension(l.spec.config.ttl)
 }
 
-// tryFinish ends an extension if it is decided, and otherwise returns false. If it has failed, the next one comes sooner, and
-// so on until the deadline. Only the deadline or a refusal by the masters ends the lease.
+// tryFinish reports whether the renewal is decided, and if so schedules the next, sooner after a failure. Only the
+// deadline or a refusal by the masters ends the lease.
 func (a renewalAttempt) tryFinish(now time.Time) bool {
 	l := a.lease
 	if a.extension != nil {
@@ -302,7 +305,8 @@ func (a renewalAttempt) tryFinish(now time.Time) bool {
 	l.renewal.queued = false
 	switch {
 	case a.failed:
-		l.renewal.began, l.renewal.delay, l.renewal.checksLeft = l.client.clock.Now(), extendRetryDelay(l.spec.config.interval, l.remaining()), 0
+		l.renewal.began, l.renewal.checksLeft = l.client.clock.Now(), 0
+		l.renewal.delay = extendRetryDelay(l.spec.config.interval, l.remaining())
 	case a.regular:
 		l.renewal.restart(a.began, l.jitteredInterval(10))
 	default:
@@ -312,7 +316,7 @@ func (a renewalAttempt) tryFinish(now time.Time) bool {
 	return true
 }
 
-// extendRetryDelay is the delay after a failed extension. remaining is what is left of the lease.
+// extendRetryDelay returns the delay after a failed extension, given the remaining validity.
 func extendRetryDelay(interval, remaining time.Duration) time.Duration {
 	return max(minRetryDelay, min(interval, remaining/8))
 }

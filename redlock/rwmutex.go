@@ -6,17 +6,18 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// RWMutex is a lock that many can hold to read, or one to write.
+// RWMutex is a distributed reader/writer lock, held by any number of readers or by one writer. It is safe for
+// concurrent use.
 //
-// It is always fair. While a writer waits, new readers wait behind it. The writer gets the lock when the readers before
-// it have ended. After it, all readers that wait ahead of the next writer get the lock together.
+// It is always fair. New readers queue behind a waiting writer, which acquires the lock once the earlier readers are
+// done. The readers queued before the next writer are then admitted together.
 //
-// It is not re-entrant. If you hold it to read and acquire it again, you may wait for ever, behind a writer that waits
-// for you. To write after reading, release first: see ErrWouldDeadlock. To read after writing, use Downgrade.
+// It is not reentrant: a recursive read lock can deadlock behind a waiting writer. A read lock cannot be upgraded (see
+// [ErrWouldDeadlock]), but a write lock can be downgraded with [RWMutex.Downgrade].
 type RWMutex struct{ reader, writer lockSpec }
 
-// RWMutex returns the read-write lock called name. It does no I/O. If the name or an option is not acceptable, the
-// first call of the lock returns an error that matches ErrInvalid. Read-write locks cannot have WithMinHold.
+// RWMutex returns the read-write lock with the given name. It does no I/O. If the name or an option is invalid,
+// operations on the result fail with [ErrInvalid]. [WithMinHold] is not supported.
 func (c *Client) RWMutex(name string, opts ...Option) *RWMutex {
 	m := new(RWMutex)
 	m.reader.init(c, node.Reader, []string{name}, opts)
@@ -24,15 +25,13 @@ func (c *Client) RWMutex(name string, opts ...Option) *RWMutex {
 	return m
 }
 
-// Reader returns the lock for readers. Many can hold it at a time. Each has its own lease, with its own TTL and token.
+// Reader returns the shared side of the lock. Each reader has its own lease, TTL and token.
 func (rw *RWMutex) Reader() Locker { return rwLocker{&rw.reader} }
 
-// Writer returns the lock for writers. One can hold it at a time, and only without readers. Its token is greater than
-// those of all readers and writers before it.
+// Writer returns the exclusive side of the lock. A writer's token exceeds those of all earlier readers and writers.
 func (rw *RWMutex) Writer() Locker { return rwLocker{&rw.writer} }
 
-// rwLocker is the Locker of one rwLocker. Its methods work like those of a Mutex, but TryAcquire does not overtake those who
-// wait.
+// rwLocker is one side of an RWMutex.
 type rwLocker struct{ spec *lockSpec }
 
 func (s rwLocker) Acquire(ctx context.Context) (*Lease, error) { return s.spec.acquire(ctx) }
@@ -41,12 +40,12 @@ func (s rwLocker) TryAcquire(ctx context.Context) (*Lease, error) { return s.spe
 
 func (s rwLocker) Inspect(ctx context.Context) (*Status, error) { return s.spec.inspect(ctx) }
 
-// Downgrade turns the lease of a writer into that of a reader. No other writer can get in between, and readers that
-// wait get in at once. The lease keeps its token, and lasts for its TTL from now.
+// Downgrade atomically converts a write lease into a read lease: no other writer can intervene, and waiting readers are
+// admitted. The lease keeps its token and is extended to a full TTL.
 //
-// From now on you may only read, even if Downgrade fails. It returns nil if a majority of the masters has confirmed it;
-// the next extension tells the others. Otherwise the error is that of Lease.Extend. It matches ErrInvalid, and nothing
-// has changed, if l is not a writer's lease of this lock and client.
+// The caller must stop writing even if Downgrade fails. It returns nil once a majority of the masters has confirmed;
+// the next extension updates the rest. Errors are those of [Lease.Extend]. If l is not a write lease of this lock and
+// client, the error matches [ErrInvalid] and nothing changes.
 func (rw *RWMutex) Downgrade(ctx context.Context, l *Lease) (err error) {
 	endCall := rw.writer.beginCall(ctx, "Downgrade", rw.writer.config.ttl)
 	defer func() { endCall(nil, err) }()
@@ -58,7 +57,9 @@ func (rw *RWMutex) Downgrade(ctx context.Context, l *Lease) (err error) {
 	case l.claim.Primitive() == node.Reader && l.spec.primitive == node.Writer:
 		return invalidError("downgrade", rw.writer.name, "the lease is already a reader's")
 	case l.client != rw.writer.client || l.spec.primitive != node.Writer || l.spec.name != rw.writer.name:
-		return invalidError("downgrade", rw.writer.name, "the lease belongs to the %[2]v %[1]q, not to the writer of this lock", l.spec.name, l.spec.primitive)
+		return invalidError("downgrade", rw.writer.name,
+			"the lease belongs to the %[2]v %[1]q, not to the writer of this lock",
+			l.spec.name, l.spec.primitive)
 	}
 	if err := l.beginOp(ctx, "downgrade"); err != nil {
 		return err
@@ -68,10 +69,10 @@ func (rw *RWMutex) Downgrade(ctx context.Context, l *Lease) (err error) {
 	return l.extend(ctx, l.spec.config.ttl)
 }
 
-// Inspect tells who holds the lock, as Mutex.Inspect does.
+// Inspect reports who holds the lock. See [Mutex.Inspect].
 func (rw *RWMutex) Inspect(ctx context.Context) (*Status, error) { return rw.writer.inspect(ctx) }
 
-// ForceRelease takes the lock away from a holder, as Mutex.ForceRelease does.
+// ForceRelease removes a reader or writer. See [Mutex.ForceRelease].
 func (rw *RWMutex) ForceRelease(ctx context.Context, holder string) error {
 	return rw.writer.forceRelease(ctx, holder)
 }

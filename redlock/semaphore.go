@@ -9,19 +9,15 @@ import (
 // MaxPermits is the maximum number of permits of a semaphore.
 const MaxPermits = 1 << 20
 
-// Semaphore is a lock that several can hold at a time: as many as it has permits, and never one more. Use it like a
-// Mutex. It is always fair: permits are granted in the order in which callers began to wait.
+// Semaphore is a distributed counting semaphore. Each lease holds one permit, and permits are granted in FIFO order. It
+// is safe for concurrent use.
 type Semaphore struct{ spec lockSpec }
 
-// Semaphore returns the semaphore called name, with 1 to MaxPermits permits. It does no I/O. If an argument is not
-// acceptable, the first call of the semaphore returns an error that matches ErrInvalid. Semaphores cannot have
-// WithMinHold or WithFence.
+// Semaphore returns the semaphore with the given name and 1 to [MaxPermits] permits. It does no I/O. If an argument is
+// invalid, the methods of the result fail with [ErrInvalid]. [WithMinHold] and [WithFence] are not supported.
 //
-// Give the same number of permits everywhere. If callers disagree, there can be as many holders as the largest number
-// says.
-//
-// A semaphore with many permits is as fast as one with few. If you need a mutex and a permit, take the mutex first.
-// Otherwise your permit is idle while you wait for the mutex.
+// All callers should pass the same number of permits; if they disagree, the largest applies. The number does not affect
+// speed. To hold both a mutex and a permit, acquire the mutex first, so that the permit is not idle during the wait.
 func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore {
 	s := new(Semaphore)
 	ls := &s.spec
@@ -33,17 +29,17 @@ func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore 
 	return s
 }
 
-// Acquire waits for a permit, as Mutex.Acquire does for a lock. Each lease has a fencing token of its own, but you
-// cannot use it to order the holders, as they work side by side.
+// Acquire blocks until it holds a permit. See [Mutex.Acquire]. Each lease has a distinct fencing token, but tokens do
+// not order holders that run concurrently.
 func (s *Semaphore) Acquire(ctx context.Context) (*Lease, error) { return s.spec.acquire(ctx) }
 
-// TryAcquire tries to get a permit and does not wait, as Mutex.TryAcquire does. It does not overtake those who wait.
+// TryAcquire acquires a permit if one is free, without overtaking waiters. See [Mutex.TryAcquire].
 func (s *Semaphore) TryAcquire(ctx context.Context) (*Lease, error) { return s.spec.tryAcquire(ctx) }
 
-// Inspect tells who holds permits, as Mutex.Inspect does.
+// Inspect reports who holds permits. See [Mutex.Inspect].
 func (s *Semaphore) Inspect(ctx context.Context) (*Status, error) { return s.spec.inspect(ctx) }
 
-// ForceRelease takes a permit away from its holder, as Mutex.ForceRelease does.
+// ForceRelease revokes a holder's permit. See [Mutex.ForceRelease].
 func (s *Semaphore) ForceRelease(ctx context.Context, holder string) error {
 	return s.spec.forceRelease(ctx, holder)
 }

@@ -15,11 +15,11 @@ import (
 const (
 	// maxShutdownReleases is the maximum number of locks that Shutdown releases at the same time.
 	maxShutdownReleases = 1024
-	// flushTimeout is how long Shutdown waits for observers and the logger, whatever its context says. detach waits as long.
+	// flushTimeout bounds the wait for observers and the logger, regardless of the caller's context.
 	flushTimeout = 2 * time.Second
 )
 
-// Close is Shutdown with a time limit of twice the node timeout (WithNodeTimeout). That is 1 s by default.
+// Close calls [Client.Shutdown] with a timeout of twice [WithNodeTimeout], which makes 1 second by default.
 func (c *Client) Close() error {
 	if c.config == nil {
 		return nil
@@ -29,23 +29,22 @@ func (c *Client) Close() error {
 	return c.Shutdown(ctx)
 }
 
-// Shutdown ends all that the client does:
+// Shutdown closes the client gracefully:
 //
-//   - Callers that wait for a lock get ErrClosed.
-//   - The contexts of functions in Do and TryDo end with the cause ErrClosed. Shutdown waits until the functions have
-//     returned, including those that have lost their lock. The others keep their locks until then.
-//   - Leases from Acquire and TryAcquire are released at once. So first stop the code that works under them.
-//   - Connections that the client has opened are closed. Clients that you gave to New stay open.
+//   - Waiting callers fail with [ErrClosed].
+//   - Functions running under [Do], [TryDo] or [Lead] are canceled with the cause ErrClosed, and keep their locks until
+//     they return. Shutdown waits for them, including those that have lost their lease.
+//   - All other leases are released immediately, so stop the work that they protect first.
+//   - The client's own connections are closed. Clients passed to [New] stay open.
 //
-// It returns nil if all locks were released and all functions have returned. Otherwise the error names each lock whose
-// function was still running when ctx ended, or whose release the masters did not confirm. Such a lock may stay taken
-// until its TTL has passed. The error matches that of ctx, or ErrNoQuorum.
+// It returns nil if all functions have returned and all locks are released. Otherwise the error matches the context's
+// error or [ErrNoQuorum], and names each lock whose function was still running or whose release was not confirmed. Such
+// a lock may stay held until it expires.
 //
-// Observers and the logger get all events before Shutdown returns. If one of them hangs, Shutdown waits for two
-// seconds.
+// Shutdown then flushes observers and the logger, for at most two seconds regardless of ctx.
 //
-// The client is closed from the first call on, whatever the result. A second call waits for the first and returns nil,
-// or the error of its own ctx if that ends first.
+// The client is closed whatever the result. Later calls wait for the first and return nil, or their context's error if
+// that is done first.
 func (c *Client) Shutdown(ctx context.Context) error {
 	if c.config == nil { // a zero Client has nothing to end
 		return nil
@@ -81,8 +80,8 @@ func (c *Client) awaitShutdown(ctx context.Context) error {
 	return nil
 }
 
-// endLeases ends the leases of a client that closes. It begins with those that have no function in Do. It returns an
-// error, or nil, for each lease.
+// endLeases cancels running functions, releases the other leases, and waits for the functions. It returns one result
+// per lease.
 func endLeases(ctx context.Context, held []*Lease) []error {
 	errs := make([]error, len(held))
 	working := make([]<-chan struct{}, len(held))
@@ -108,16 +107,14 @@ func endLeases(ctx context.Context, held []*Lease) []error {
 	return errs
 }
 
-// drain waits for operations that are under way. All of them end within a few node timeouts, except those that use the
-// user's own Redis clients.
+// drain waits for operations in flight. They end within a few node timeouts unless they use the user's Redis clients.
 func (c *Client) drain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 4*c.config.timeout())
 	defer cancel()
 	c.engine.Drain(ctx)
 }
 
-// flushEvents waits until observers and the logger have got everything, but not for long. One of them may hang, or be the one
-// that closes the client.
+// flushEvents flushes observers and the logger. The wait is bounded because one of them may block, or be the caller.
 func (c *Client) flushEvents() {
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
@@ -125,8 +122,7 @@ func (c *Client) flushEvents() {
 	c.config.logs.Flush(ctx)
 }
 
-// releaseAtShutdown releases the lock for Shutdown. It waits for answers until ctx ends. If the lease was lost before,
-// this is no error.
+// releaseAtShutdown releases the lock, waiting for replies until ctx is done. An earlier loss is not an error.
 func (l *Lease) releaseAtShutdown(ctx context.Context) error {
 	if err := l.beginOp(ctx, "release"); err != nil {
 		if !l.endAndReleaseAsync(nil, ErrClosed) {
@@ -147,9 +143,9 @@ func (l *Lease) releaseAtShutdown(ctx context.Context) error {
 	return nil
 }
 
-// cancelWork ends the context of the function that runs under the lease. It returns a channel that is closed when the
-// function has returned, or nil if there is no function. The lease goes on. If the function itself calls Shutdown with
-// its own context, it does not wait for itself.
+// cancelWork cancels the function that runs under the lease, without ending the lease. It returns a channel that is
+// closed when the function returns. The channel is nil if there is no function, or if closing derives from the
+// function's context, so that a function that calls Shutdown does not wait for itself.
 func (l *Lease) cancelWork(closing context.Context) (returned <-chan struct{}) {
 	for s := scopeOf(closing); s != nil; s = s.outer {
 		if s.lease == l {
@@ -164,8 +160,8 @@ func (l *Lease) cancelWork(closing context.Context) (returned <-chan struct{}) {
 	return l.workDone
 }
 
-// awaitWork waits until the function under the lease has returned and released the lock. If ctx ends first, the lock stays
-// taken until its TTL has passed.
+// awaitWork waits until the function has returned and released the lock. If ctx is done first, the lock is left to
+// expire.
 func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
 	select {
 	case <-returned:
@@ -189,7 +185,7 @@ func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
 	return err
 }
 
-// pendingWork tracks what Shutdown must account for after a lease has ended and left the agenda.
+// pendingWork tracks what Shutdown must account for after a lease has ended and left the scheduler.
 type pendingWork struct {
 	mu       sync.Mutex          // acquired after Lease.mu
 	running  map[*Lease]struct{} // leases whose Do has not returned

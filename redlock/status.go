@@ -16,33 +16,33 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Status says who holds a lock. It may be out of date when you read it. So it is for people: a program that wants to
-// know whether a lock is free has to acquire it.
+// Status describes the holders of a lock, for diagnostics. It may be stale by the time it is returned; the only way to
+// establish that a lock is free is to acquire it.
 type Status struct {
 	Name    string // as in Lease.Name
 	State   State
-	Holders []Holder      // who has the lock on at least one master; those with most masters come first
-	Waiting int           // how many stand in line (see Lease.Position); for up to 3 s also those that have died
-	Token   fencing.Token // the highest token that a master has given out, also for attempts that failed; 0: none is remembered
-	Nodes   []NodeStatus  // what each master says, in their order
+	Holders []Holder      // sorted by number of masters, descending
+	Waiting int           // wait queue length (see Lease.Position); crashed waiters count for up to 3 s
+	Token   fencing.Token // the highest token issued, even to a failed attempt; 0 if none is stored
+	Nodes   []NodeStatus  // each master's view, in the configured order
 }
 
-// State says in one word whether a lock is held.
+// State summarizes whether a lock is held.
 type State string
 
 // The states of a lock.
 const (
 	StateFree    State = "free"    // no master that answered has a holder
-	StateSplit   State = "split"   // nobody holds it, but some masters have granted it: somebody is trying, or has just failed
-	StatePartial State = "partial" // it is held, but not on all masters
-	StateFull    State = "full"    // it is held on all masters
+	StateSplit   State = "split"   // granted by a minority only: an attempt is in flight or has just failed
+	StatePartial State = "partial" // held on a majority, but not on all masters
+	StateFull    State = "full"    // held on all masters
 )
 
-// Holder is somebody who has the lock on at least one master.
+// Holder describes an owner of the lock on at least one master.
 type Holder struct {
 	ID       string        // for ForceRelease; it differs from Lease.Holder, which is secret
 	Label    string        // from WithLabel; "" if there is none, as with other libraries
-	Names    []string      // the names that it has; of a group it may have only some
+	Names    []string      // the names it holds, possibly only part of a group
 	Writes   bool          // it is the writer of a read-write lock
 	Released bool          // it has released the lock, which stays taken for the rest of WithMinHold
 	Since    time.Time     // when it began to acquire, by its own clock; zero if not known, as with other libraries
@@ -50,14 +50,14 @@ type Holder struct {
 	Nodes    int           // on how many masters it has the lock
 }
 
-// NodeStatus says who has the lock on one master.
+// NodeStatus is one master's view of a lock.
 type NodeStatus struct {
 	Node    string // as in NodeVote
 	Holders []Holder
-	Err     error // why there is no usable answer
+	Err     error // why there is no usable reply
 }
 
-// inspect asks all masters who holds the lock. If they were asked, it returns a status, even with an error.
+// inspect returns a status, even with an error, unless nothing was sent.
 func (ls *lockSpec) inspect(ctx context.Context) (*Status, error) {
 	votes, err := ls.broadcast(ctx, ls.inspectOp())
 	if votes == nil {
@@ -97,7 +97,7 @@ func (ls *lockSpec) statusOf(votes []node.Vote) *Status {
 	return s
 }
 
-// broadcast asks all masters and returns their answers. It returns none if they could not be asked.
+// broadcast sends op to all masters and returns their replies, or nil if nothing was sent.
 func (ls *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, error) {
 	verb := op.Kind.String()
 	if err := ls.beginOp(ctx); err != nil {
@@ -115,7 +115,7 @@ func (ls *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, er
 	return votes, &Error{Op: verb, Name: ls.name, Votes: ls.nodeVotes(votes), causes: append(causesOf(ctx), ErrNoQuorum)}
 }
 
-// holders converts what one master says for the user. A holder of several names of a group appears once.
+// holders converts one master's holds, merging those of a holder that has several names of a group.
 func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 	for _, hold := range holds {
 		id := node.PublicID(hold.Holder)
@@ -123,7 +123,10 @@ func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 		if i < 0 {
 			holder, released := strings.CutPrefix(hold.Holder, node.ReleasedPrefix)
 			i = len(public)
-			public = append(public, Holder{ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer, Released: released, Nodes: 1})
+			public = append(public, Holder{
+				ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer,
+				Released: released, Nodes: 1,
+			})
 		}
 		h := &public[i]
 		h.Names = append(h.Names, ls.names[hold.NameIndex])
@@ -134,7 +137,7 @@ func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 	return public
 }
 
-// mergeHolders combines what several of n masters say about a holder.
+// mergeHolders merges the views that some of n masters have of one holder.
 func mergeHolders(seen []Holder, n int) Holder {
 	h := seen[0]
 	h.Nodes = len(seen)
@@ -154,7 +157,7 @@ func mergeHolders(seen []Holder, n int) Holder {
 	return h
 }
 
-// stateOf returns the state of a lock. most is the number of masters of the holder that has most of them, out of n.
+// stateOf returns the state of a lock whose leading holder has most out of n masters.
 func stateOf(most, n int) State {
 	switch {
 	case most == n:
@@ -166,7 +169,7 @@ func stateOf(most, n int) State {
 	}
 }
 
-// holderStartTime returns when a holder began to acquire. Our ids begin with this time.
+// holderStartTime returns the timestamp in a UUIDv7 holder ID, or zero for an ID in another format.
 func holderStartTime(holder string) time.Time {
 	parsed, err := uuid.Parse(node.IDOf(holder))
 	if err != nil || parsed.Version() != 7 {
@@ -175,7 +178,6 @@ func holderStartTime(holder string) time.Time {
 	return time.UnixMilli(int64(binary.BigEndian.Uint64(parsed[:8]) >> 16))
 }
 
-// forceRelease takes the lock away from a holder, on all masters.
 func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {
 	views, err := ls.broadcast(ctx, ls.inspectOp())
 	if views == nil {
@@ -192,7 +194,10 @@ func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {
 	if err != nil { // a master that did not answer may know the holder
 		return withOp(err, "release")
 	}
-	return &Error{Op: "release", Name: ls.name, causes: []error{ErrReleased}, reason: fmt.Sprintf("no master knows the holder %q", id)}
+	return &Error{
+		Op: "release", Name: ls.name, causes: []error{ErrReleased},
+		reason: fmt.Sprintf("no master knows the holder %q", id),
+	}
 }
 
 // holdsOf returns the distinct forms in which the masters know a holder. They differ if some have missed a downgrade or
@@ -213,13 +218,17 @@ func holdsOf(id string, views []node.Vote) (holds []node.Hold) {
 }
 
 func (ls *lockSpec) releaseHold(ctx context.Context, hold node.Hold) error {
-	op := &node.Op{Kind: node.Release, Primitive: ls.primitive, Keys: ls.keys, Permits: ls.permits, Slot: -1, Holder: hold.Holder}
+	op := &node.Op{
+		Kind: node.Release, Primitive: ls.primitive, Keys: ls.keys, Permits: ls.permits, Slot: -1,
+		Holder: hold.Holder,
+	}
 	if ls.primitive == node.Writer && !hold.Writer {
 		op.Primitive = node.Reader
 	}
 	// The lock may be long for its holder, even if this client has no restart guard. Clusters have no index.
 	op.Guard, op.Long = ls.client.config.guard, !ls.client.slotted
-	op.TombstoneTTL, op.ForceTombstone = max(ls.config.ttl, hold.TTL), true // so that an extension that is under way cannot restore the lock
+	// So that an extension in flight cannot restore the lock.
+	op.TombstoneTTL, op.ForceTombstone = max(ls.config.ttl, hold.TTL), true
 	_, err := ls.broadcast(ctx, op)
 	return err
 }

@@ -16,8 +16,8 @@ const (
 	maxContestedTimeouts = 20 // node timeouts since the call
 )
 
-// tryAcquire makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all competing
-// callers could leave a free lock (I9).
+// tryAcquire makes attempts until one wins or shows that the lock is taken. If it gave up after a split vote, all
+// competing callers could leave a free lock (I9).
 func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	c := ls.beginAcquire(ctx, "TryAcquire")
 	if err := ls.beginOp(ctx); err != nil {
@@ -54,11 +54,12 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	}
 }
 
-// holderSet has the holders that refusals have named. Every attempt has a new holder id, so a new name indicates a live
+// holderSet has the holders that refusals have named. Every attempt has a new holder ID, so a new name indicates a live
 // competitor, and a repeated one a lease or a leftover.
 type holderSet map[string]bool
 
-// add adds the holders that votes name. It reports whether there are new ones, whose rollback would leave a quorum free.
+// add adds the holders that votes name. It reports whether there are new ones, whose rollback would leave a quorum
+// free.
 func (s holderSet) add(votes []node.Vote) (contested bool) {
 	var competitors []string
 	winnable := 0
@@ -77,8 +78,8 @@ func (s holderSet) add(votes []node.Vote) (contested bool) {
 	return len(competitors) > 0 && winnable >= quorum.Size(len(votes))
 }
 
-// tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence of
-// waiters; anything else is undecided.
+// tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence
+// of waiters; anything else is undecided.
 func (ls *lockSpec) tryTimeoutError(last quorum.Result) error {
 	if ls.isFair() {
 		return ls.acquireError(last.Votes, ErrUndecided)

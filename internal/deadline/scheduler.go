@@ -9,7 +9,7 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 )
 
-// suspendCheck is how often a client with entries checks whether the machine was suspended. Timers stand still meanwhile.
+// suspendCheck is how often a non-empty scheduler checks for system suspend, during which timers stop.
 const suspendCheck = 100 * time.Millisecond
 
 // Entry is the position of a value in a [Scheduler]. It can be a field of the value, which saves an allocation.
@@ -45,7 +45,7 @@ func New[T any](clock drift.Clock, onDue func(T)) *Scheduler[T] {
 	return &Scheduler[T]{clock: clock, onDue: onDue}
 }
 
-// Add adds a lease that needs attention at the time due. It returns false if the agenda is closed.
+// Add schedules e for due. now is a recent reading of the clock. It returns false if the scheduler is closed.
 func (s *Scheduler[T]) Add(e *Entry[T], now drift.Instant, due time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,7 @@ func (s *Scheduler[T]) Add(e *Entry[T], now drift.Instant, due time.Time) bool {
 	return true
 }
 
-// Move changes the time at which a lease needs attention, if the lease is in the agenda.
+// Move reschedules e. It does nothing if e is not scheduled.
 func (s *Scheduler[T]) Move(e *Entry[T], due time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +77,7 @@ func (s *Scheduler[T]) Move(e *Entry[T], due time.Time) {
 	}
 }
 
-// Remove removes a lease.
+// Remove unschedules e, if it is scheduled.
 func (s *Scheduler[T]) Remove(e *Entry[T]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *Scheduler[T]) Remove(e *Entry[T]) {
 	}
 }
 
-// Close returns all entries, and accepts no more.
+// Close rejects further entries and returns the current values, which stay scheduled until they are removed.
 func (s *Scheduler[T]) Close() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,7 @@ func (s *Scheduler[T]) Close() []T {
 	return s.entries.values()
 }
 
-// resetTimer sets the timer for the first lease. The caller holds mu, and there is a lease.
+// resetTimer sets the timer for the earliest entry, which must exist. The caller holds mu.
 func (s *Scheduler[T]) resetTimer() {
 	wait := max(0, min(suspendCheck, time.Until(s.entries[0].due)))
 	s.firesAt = time.Now().Add(wait)
@@ -108,8 +108,7 @@ func (s *Scheduler[T]) resetTimer() {
 	s.timer.Reset(wait)
 }
 
-// fire calls onDue for the entries that need attention. If the clock has counted more time than the timers, these are
-// late, and it calls onDue for all entries (I4).
+// fire calls onDue for the entries that are due, or for all if the clock has run ahead of the timers (I4).
 func (s *Scheduler[T]) fire() {
 	for _, v := range s.collectDue() {
 		s.onDue(v)
@@ -124,7 +123,7 @@ func (s *Scheduler[T]) fire() {
 func (s *Scheduler[T]) collectDue() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, seen := time.Now(), s.clock.Now() // read both first: if the machine is suspended here, this is noticed now or the next time
+	now, seen := time.Now(), s.clock.Now() // read both first, so that a suspend here is detected now or next time
 	s.gap = s.clock.Since(s.lastClock)
 	suspended := s.gap-now.Sub(s.lastTimer) > suspendCheck/2
 	s.lastClock, s.lastTimer = seen, now
@@ -141,14 +140,15 @@ func (s *Scheduler[T]) collectDue() []T {
 	return due
 }
 
-// LastStall is how long the process or the machine has just LastStall still. It is known because the timer fires often.
+// LastStall estimates how long the process was just paused, from the gap between firings. Values up to about 100 ms are
+// normal.
 func (s *Scheduler[T]) LastStall() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(s.gap, s.clock.Since(s.lastClock))
 }
 
-// leaseHeap is a heap.Interface. The position of a lease is its index plus 1, or 0 if it is not in the heap.
+// entryHeap is a [heap.Interface] ordered by due time.
 type entryHeap[T any] []*Entry[T]
 
 func (h entryHeap[T]) Len() int           { return len(h) }

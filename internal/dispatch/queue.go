@@ -8,27 +8,26 @@ import (
 )
 
 const (
-	// Capacity is the maximum number of items in a Queue. Further ones are dropped.
+	// Capacity is the maximum number of items that wait in a [Queue].
 	Capacity = 1 << 16
-	// batchDelay is how long the first item waits, so that others can join it. To start a goroutine for each would cost busy
-	// callers more than all the rest.
+	// batchDelay is how long the first item waits for others. A goroutine per item would dominate the cost of Put.
 	batchDelay = 5 * time.Millisecond
 )
 
-// Queue passes items to one function, one by one and in order. put does not wait, so its caller may hold locks. There
-// is a goroutine only while the Queue has items.
+// Queue passes items to Handle, one at a time and in order, on a goroutine that runs only while there are items. It is
+// safe for concurrent use. Both functions must be set before the first Put.
 type Queue[T any] struct {
 	Handle  func(T)
-	OnPanic func(panicked any) // is called if handle panics
+	OnPanic func(panicked any) // called if Handle panics
 
-	mu      sync.Mutex
+	mu      sync.Mutex // last in the lock order; not held while Handle runs
 	items   []T
 	running bool          // run is running, or will start soon
 	start   *time.Timer   // starts run
-	empty   chan struct{} // closed when the Queue is empty; nil if nobody waits for that
+	empty   chan struct{} // closed when the queue drains; nil unless Flush has waited
 }
 
-// Put adds an item. It returns false if the Queue is full.
+// Put adds v without blocking, so the caller may hold locks. If the queue is full, it drops v and returns false.
 func (q *Queue[T]) Put(v T) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -47,7 +46,7 @@ func (q *Queue[T]) run() {
 	var batch []T
 	ended := false
 	defer func() {
-		if !ended { // handle has ended the goroutine, as t.FailNow does, so another one goes on
+		if !ended { // Handle called runtime.Goexit, as t.FailNow does: continue on a new goroutine
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			q.items = append(batch, q.items...)
@@ -64,7 +63,7 @@ func (q *Queue[T]) run() {
 	ended = true
 }
 
-// takeBatch returns all items. If there are none, the calling goroutine must end.
+// takeBatch removes and returns all items. If there are none, the calling goroutine must exit.
 func (q *Queue[T]) takeBatch() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -86,7 +85,7 @@ func (q *Queue[T]) deliver(v T) {
 	q.Handle(v)
 }
 
-// Flush starts run at once, and waits until the Queue is empty or ctx ends.
+// Flush starts delivery immediately, and waits until all items are handled or ctx is done.
 func (q *Queue[T]) Flush(ctx context.Context) {
 	q.mu.Lock()
 	if !q.running {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// logInterval is the minimum time between two log lines that a master has failed.
+	// logInterval is the minimum time between log lines that report the start of a failure.
 	logInterval = time.Minute
-	// manyFailures in a row get a second log line.
+	// manyFailures is the length at which a streak is logged a second time.
 	manyFailures = 10
 )
 
@@ -54,28 +54,27 @@ func New(config Config) *Tracker {
 	return &Tracker{config: config, masters: make([]nodeState, len(config.Nodes))}
 }
 
-// nodeState is what is known of one master.
+// nodeState is the health of one master.
 type nodeState struct {
-	failing         failureStreak // it gives no usable answers
-	quarantined     failureStreak // it answers, but does not vote for a while
-	reachableSince  time.Time     // since when it answers again; zero: it does not, or has never failed
-	unresolvedSince time.Time     // since when nobody has told it how long it must be silent
+	failing         failureStreak // it does not reply, or replies with errors
+	quarantined     failureStreak // it replies, but does not vote
+	reachableSince  time.Time     // when it recovered; zero if it is down or votes
+	unresolvedSince time.Time     // when its quarantine was first seen unresolved
 }
 
-// failureStreak is a series of failures. If one begins soon after the last, neither its beginning nor its end is logged,
-// unless it lasts.
+// failureStreak is a run of consecutive failures. One that starts within logInterval of the last logged streak is
+// logged only if it outlasts that interval.
 type failureStreak struct {
-	active atomic.Bool // changed only under the mutex of health
+	active atomic.Bool // written under Tracker.mu
 
 	began      time.Time
 	failures   int
 	err        error     // the last
-	logged     bool      // it was logged
-	lastLogged time.Time // when a beginning was last logged
+	logged     bool      // its start was logged
+	lastLogged time.Time // when the start of any streak was last logged
 }
 
-// isRelevant reports whether the answer of master i says something about its health. While the master is well, this costs
-// next to nothing.
+// isRelevant reports whether a reply can change the state of master i. It takes no lock, as it runs for every reply.
 func (t *Tracker) isRelevant(i int, v node.Vote) bool {
 	if m := &t.masters[i]; v.Err == nil && !m.failing.active.Load() && !m.quarantined.active.Load() {
 		return false
@@ -83,7 +82,7 @@ func (t *Tracker) isRelevant(i int, v node.Vote) bool {
 	return v.Restart == nil && !errors.Is(v.Err, node.ErrQueueFull) && !t.config.Closed()
 }
 
-// Observe is called for every answer of a master, to an operation of kind k.
+// Observe records the reply of master i to an operation of kind k.
 func (t *Tracker) Observe(i int, k node.Kind, v node.Vote) {
 	if !t.isRelevant(i, v) {
 		return
@@ -97,19 +96,20 @@ func (t *Tracker) Observe(i int, k node.Kind, v node.Vote) {
 	switch {
 	case v.Err != nil && v.Reason != node.Quarantined:
 		if m.failing.record(v.Err) || m.failing.logged && m.failing.failures == manyFailures {
-			t.logNode(i, slog.LevelWarn, "redlock: a master gives no usable answer", slog.Any("error", v.Err), slog.Int("failures", m.failing.failures))
+			t.logNode(i, slog.LevelWarn, "redlock: a master gives no usable answer",
+				slog.Any("error", v.Err), slog.Int("failures", m.failing.failures))
 		}
 	case v.Err != nil && (!v.Unresolved || m.resolutionOverdue()):
 		if m.unresolvedSince = (time.Time{}); m.quarantined.record(v.Err) {
 			t.logNode(i, slog.LevelWarn, "redlock: a master does not vote for a while", slog.Any("reason", v.Err))
 		}
-	case v.Err == nil && (k == node.Acquire || !t.mayBeQuarantined(m)): // other answers say nothing about its vote
+	case v.Err == nil && (k == node.Acquire || !t.mayBeQuarantined(m)): // only an acquire shows that it votes
 		t.markVoting(i)
 	}
 	t.updateQuorum()
 }
 
-// setReachable notes that master i answers again, or that it no longer does.
+// setReachable records and reports that master i has failed or recovered. The caller holds mu.
 func (t *Tracker) setReachable(i int, reachable bool, err error) {
 	m, now := &t.masters[i], time.Now()
 	change := Change{Node: t.config.Nodes[i], Time: now, Err: err}
@@ -121,7 +121,7 @@ func (t *Tracker) setReachable(i int, reachable bool, err error) {
 	t.config.OnNode(change)
 }
 
-// markVoting notes that master i votes.
+// markVoting ends the failure streaks of master i. The caller holds mu.
 func (t *Tracker) markVoting(i int) {
 	m := &t.masters[i]
 	m.reachableSince = time.Time{}
@@ -130,20 +130,20 @@ func (t *Tracker) markVoting(i int) {
 		s = &m.quarantined
 	}
 	if wasFailing || wasQuarantined {
-		t.logNode(i, slog.LevelInfo, "redlock: a master votes again", slog.Duration("after", time.Since(s.began)), slog.Int("failures", s.failures))
+		t.logNode(i, slog.LevelInfo, "redlock: a master votes again",
+			slog.Duration("after", time.Since(s.began)), slog.Int("failures", s.failures))
 	}
 }
 
-// logNode logs something about master i.
 func (t *Tracker) logNode(i int, level slog.Level, message string, attrs ...slog.Attr) {
 	t.config.Log(level, message, append([]slog.Attr{slog.String("node", t.config.Nodes[i])}, attrs...)...)
 }
 
-// reachable reports whether the master gave a usable answer when it was last asked.
+// reachable reports whether the master's last reply was usable.
 func (m *nodeState) reachable() bool { return !m.failing.active.Load() || !m.reachableSince.IsZero() }
 
-// resolutionOverdue reports whether the master still does not know how long it must be silent. It normally learns this within a
-// moment.
+// resolutionOverdue reports whether the length of the quarantine has stayed unresolved for unusually long. The first
+// call starts the clock.
 func (m *nodeState) resolutionOverdue() bool {
 	if m.unresolvedSince.IsZero() {
 		m.unresolvedSince = time.Now()
@@ -160,11 +160,10 @@ func (t *Tracker) mayBeQuarantined(m *nodeState) bool {
 	return t.config.GuardActive() && time.Since(since) < t.config.MaxTTL
 }
 
-// Failing reports whether master i gives no usable answers.
+// Failing reports whether master i has failed and has not been seen to vote since.
 func (t *Tracker) Failing(i int) bool { return t.masters[i].failing.active.Load() }
 
-// updateQuorum logs when there is no quorum any more, with the reason of each master, and when there is one again. The caller
-// holds mu.
+// updateQuorum reports the loss of the quorum, with each master's error, and its recovery. The caller holds mu.
 func (t *Tracker) updateQuorum() {
 	var missing []any
 	for i := range t.masters {
@@ -184,14 +183,16 @@ func (t *Tracker) updateQuorum() {
 	t.config.OnQuorum(up)
 	if up {
 		if t.outage.end() {
-			t.config.Log(slog.LevelInfo, "redlock: there is a quorum again", slog.Duration("after", time.Since(t.outage.began)))
+			t.config.Log(slog.LevelInfo, "redlock: there is a quorum again",
+				slog.Duration("after", time.Since(t.outage.began)))
 		}
 	} else if t.outage.record(nil) {
-		t.config.Log(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote", slog.Group("answers", missing...))
+		t.config.Log(slog.LevelError, "redlock: no quorum: nothing can be locked until more masters vote",
+			slog.Group("answers", missing...))
 	}
 }
 
-// record adds a failure. It reports whether to log that the illness has begun.
+// record adds a failure, and reports whether to log the start of the streak.
 func (s *failureStreak) record(err error) (shouldLog bool) {
 	now := time.Now()
 	if !s.active.Load() {
@@ -207,5 +208,5 @@ func (s *failureStreak) record(err error) (shouldLog bool) {
 	return true
 }
 
-// end ends the illness, if there is one. It reports whether to log this.
+// end ends the streak, if any, and reports whether to log that.
 func (s *failureStreak) end() (shouldLog bool) { return s.active.Swap(false) && s.logged }

@@ -7,14 +7,13 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Call is a call of a method of a lock or a lease. What a client does by itself, such as automatic extension, is not
-// one.
+// Call describes a method call on a lock or lease. Background work, such as renewal, is not reported.
 type Call struct {
-	Method    string // Acquire, TryAcquire, Extend, Verify, Release or Downgrade
+	Method    string // Acquire, TryAcquire, Extend, Verify, Release, Downgrade, Detach or Resume
 	Primitive node.Primitive
 	Name      string // like Lease.Name
 	Names     []string
-	Keys      []node.Keys // of the names; zero if a name is not acceptable
+	Keys      []node.Keys // of the names; zero if a name is invalid
 	Options   Options
 }
 

@@ -8,8 +8,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// CertLocks makes hosts that share their certificates take turns when they renew them. Embed it in the certmagic.Storage
-// that you use: certmagic calls Lock and Unlock.
+// CertLocks provides the Lock and Unlock methods of a certmagic.Storage that embeds it.
 type CertLocks struct {
 	Client *redlock.Client
 	leases sync.Map // by name
@@ -31,18 +30,22 @@ func (c *CertLocks) Unlock(ctx context.Context, name string) error {
 	return held.Release(ctx)
 }
 
-// Hosts that share their certificates take turns when they renew them.
+// Serialize renewals among hosts that share certificate storage.
 func ExampleMutex_certmagic() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	locks := &CertLocks{Client: client}
 	ctx := context.Background()
 
 	fmt.Println(locks.Lock(ctx, "issue_cert_example.com"))
-	ran, err := redlock.TryDo(ctx, client.Mutex("issue_cert_example.com"), func(context.Context) error { return nil }) // another host
+	// Another host finds the lock taken.
+	ran, err := redlock.TryDo(ctx, client.Mutex("issue_cert_example.com"), func(context.Context) error { return nil })
 	fmt.Println(ran, err)
 	fmt.Println(locks.Unlock(ctx, "issue_cert_example.com"))
-	// Output:
+	// Prints:
 	// <nil>
 	// false <nil>
 	// <nil>

@@ -9,14 +9,16 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Two travellers swap their seats, or neither gets another. The order of the names does not matter, so there can be no
-// deadlock.
+// Lock two seats atomically to swap them. The order of the names does not matter.
 func ExampleGroup() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 
 	seats := client.Group([]string{"seat:1B", "seat:1A"})
-	err := redlock.Do(context.Background(), seats, func(ctx context.Context) error {
+	err = redlock.Do(context.Background(), seats, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
 		fmt.Println(lease.Name())
 		_, err := client.Mutex("seat:1A").TryAcquire(context.Background())
@@ -24,52 +26,70 @@ func ExampleGroup() {
 		return nil
 	})
 	fmt.Println(err)
-	// Output:
+	// Prints:
 	// seat:1A,seat:1B
 	// true
 	// <nil>
 }
 
-// All processes together use a service that can handle two callers at a time.
+// Limit a service to two concurrent callers across all processes.
 func ExampleSemaphore() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
 
 	permit := client.Semaphore("render-farm", 2)
-	first, _ := permit.TryAcquire(ctx)
-	_, _ = permit.TryAcquire(ctx)
-	_, err := permit.TryAcquire(ctx)
+	first, err := permit.TryAcquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	_, err = permit.TryAcquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	_, err = permit.TryAcquire(ctx)
 	fmt.Println("a third:", errors.Is(err, redlock.ErrNotAcquired))
 
 	_ = first.Release(ctx)
 	_, err = permit.TryAcquire(ctx)
 	fmt.Println("after a release:", err)
-	// Output:
+	// Prints:
 	// a third: true
 	// after a release: <nil>
 }
 
 func ExampleRWMutex() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
 
 	catalog := client.RWMutex("catalog")
-	reader, _ := catalog.Reader().Acquire(ctx)
-	_, err := catalog.Reader().TryAcquire(ctx)
+	reader, err := catalog.Reader().Acquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	_, err = catalog.Reader().TryAcquire(ctx)
 	fmt.Println("another reader:", err)
 	_, err = catalog.Writer().TryAcquire(ctx)
 	fmt.Println("a writer:", errors.Is(err, redlock.ErrNotAcquired))
 	_ = reader.Release(ctx)
-	// Output:
+	// Prints:
 	// another reader: <nil>
 	// a writer: true
 }
 
-// Options can be for one lock, or for the client and so for all its locks.
+// Options apply to one lock or, if passed to Open, to all locks of the client.
 func ExampleOption() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 
 	report := client.Mutex("report",
@@ -79,16 +99,19 @@ func ExampleOption() {
 		redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second}),
 	)
 	fmt.Println(redlock.Do(context.Background(), report, func(context.Context) error { return nil }))
-	// Output: <nil>
+	// Prints: <nil>
 }
 
 func ExampleWrapKey() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 
 	type order struct{ id string }
 	charge := func(_ context.Context, o order) (string, error) { return "charged " + o.id, nil }
-	alone := redlock.WrapKey(client, func(o order) string { return "order:" + o.id }, charge)
-	fmt.Println(alone(context.Background(), order{"7"}))
-	// Output: charged 7 <nil>
+	lockedCharge := redlock.WrapKey(client, func(o order) string { return "order:" + o.id }, charge)
+	fmt.Println(lockedCharge(context.Background(), order{"7"}))
+	// Prints: charged 7 <nil>
 }

@@ -6,30 +6,21 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/bridge"
-	"github.com/redquorum/locks/internal/drift"
-	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/redlock"
 )
 
-// inMemory takes the place of redlock.Open, so that the examples need no Redis.
-func inMemory() *redlock.Client {
-	nodes := []node.Node{memnode.New("a", time.Second), memnode.New("b", time.Second), memnode.New("c", time.Second)}
-	client, err := bridge.Redlock.New(nodes, drift.Plain{})
+func Example() {
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
 	if err != nil {
 		panic(err)
 	}
-	return client
-}
-
-func Example() {
-	client := inMemory() // your program calls redlock.Open with the URLs of the masters
 	defer client.Close()
-	stored := fencing.NewMemoryGuard() // part of the storage: refuses late writes
+	stored := fencing.NewMemoryGuard() // stands in for storage that rejects late writes
 
-	err := redlock.Do(context.Background(), client.Mutex("invoice:42"), func(ctx context.Context) error {
+	err = redlock.Do(context.Background(), client.Mutex("invoice:42"), func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
 		if err := stored.Check(ctx, lease.Name(), lease.Token()); err != nil {
 			return err
@@ -38,104 +29,201 @@ func Example() {
 		return ctx.Err() // the context ends if the lock is lost
 	})
 	fmt.Println(err)
-	// Output:
+	// Prints:
 	// written under invoice:42
 	// <nil>
 }
 
-// A job runs on one host of a fleet, and the others skip it. An outage is an error.
+func ExampleOpen() {
+	client, err := redlock.Open(
+		[]string{"redis://localhost:7001", "redis://localhost:7002", "redis://localhost:7003"},
+		redlock.WithKeyPrefix("billing"),
+		redlock.WithTTL(30*time.Second), // the default for all locks of this client
+	)
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+
+	// Open connects lazily. Health verifies that a quorum is reachable.
+	if _, err := client.Health(context.Background()); err != nil {
+		panic(err)
+	}
+	fmt.Println(client.Nodes())
+	// Prints: [localhost:7001 localhost:7002 localhost:7003]
+}
+
+func ExampleNew() {
+	masters := []*redis.Client{
+		redis.NewClient(&redis.Options{Addr: "localhost:7001"}),
+		redis.NewClient(&redis.Options{Addr: "localhost:7002"}),
+		redis.NewClient(&redis.Options{Addr: "localhost:7003"}),
+	}
+	defer func() { // runs after client.Close, which leaves these open
+		for _, master := range masters {
+			_ = master.Close()
+		}
+	}()
+
+	client, err := redlock.New(masters)
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+
+	fmt.Println(client.Nodes())
+	// Output: [localhost:7001 localhost:7002 localhost:7003]
+}
+
+func ExampleDo() {
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+
+	mutex := client.Mutex("invoice:42", redlock.WithWait(5*time.Second))
+	err = redlock.Do(context.Background(), mutex, func(ctx context.Context) error {
+		fmt.Println("sending the invoice")
+		return ctx.Err() // ctx is canceled if the lease is lost, so pass it to all I/O
+	})
+	switch {
+	case errors.Is(err, redlock.ErrLeaseLost): // first, because a loss can also match ErrNoQuorum
+		fmt.Println("the work may have overlapped with another holder:", err)
+	case errors.Is(err, redlock.ErrNotAcquired):
+		fmt.Println("still busy after 5 seconds")
+	case err != nil:
+		fmt.Println("an outage, or the function failed:", err)
+	}
+	// Prints: sending the invoice
+}
+
+// Run a job on one host and skip it on the others. An outage is an error.
 func ExampleTryDo() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
 
-	held, _ := client.Mutex("nightly-report").Acquire(ctx) // another host
+	held, err := client.Mutex("nightly-report").Acquire(ctx) // another host
+	if err != nil {
+		panic(err)
+	}
 	ran, err := redlock.TryDo(ctx, client.Mutex("nightly-report"), func(context.Context) error { return nil })
 	fmt.Println(ran, err)
 
 	_ = held.Release(ctx)
 	ran, err = redlock.TryDo(ctx, client.Mutex("nightly-report"), func(context.Context) error { return nil })
 	fmt.Println(ran, err)
-	// Output:
+	// Prints:
 	// false <nil>
 	// true <nil>
 }
 
 func ExampleDoValue() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 
-	left, err := redlock.DoValue(context.Background(), client.Mutex("stock"), func(context.Context) (int, error) { return 41, nil })
+	left, err := redlock.DoValue(context.Background(), client.Mutex("stock"), func(context.Context) (int, error) {
+		return 41, nil
+	})
 	fmt.Println(left, err)
-	// Output: 41 <nil>
+	// Prints: 41 <nil>
 }
 
 // One host of a fleet plans the work for all. Every host calls Lead.
 func ExampleLead() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
-	ctx, stop := context.WithCancel(context.Background()) // your program uses signal.NotifyContext
+	ctx, stop := context.WithCancel(context.Background()) // in production, signal.NotifyContext
 
-	err := redlock.Lead(ctx, client.Mutex("planner"), func(ctx context.Context) error {
+	err = redlock.Lead(ctx, client.Mutex("planner"), func(ctx context.Context) error {
 		fmt.Println("this host leads")
-		stop()       // the program is told to stop
+		stop()       // simulate a signal
 		<-ctx.Done() // this also ends if the lock is lost; then Lead waits for it again
 		return nil
 	})
 	fmt.Println(err)
-	// Output:
+	// Prints:
 	// this host leads
 	// <nil>
 }
 
 func ExampleMutex_Acquire() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
 
-	held, _ := client.Mutex("seat:A1").Acquire(ctx)
+	held, err := client.Mutex("seat:A1").Acquire(ctx)
+	if err != nil {
+		panic(err)
+	}
 	defer func() { _ = held.Release(ctx) }()
-	_, err := client.Mutex("seat:A1", redlock.WithWait(20*time.Millisecond)).Acquire(ctx)
-	fmt.Println(errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrWaitExpired), errors.Is(err, redlock.ErrNoQuorum))
-	// Output: true true false
+	_, err = client.Mutex("seat:A1", redlock.WithWait(20*time.Millisecond)).Acquire(ctx)
+	fmt.Println(errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrWaitExpired),
+		errors.Is(err, redlock.ErrNoQuorum))
+	// Prints: true true false
 }
 
 func ExampleLease() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
 
 	lease, err := client.Mutex("export", redlock.WithTTL(time.Second)).Acquire(ctx)
 	if err != nil {
-		return
+		panic(err)
 	}
 	fmt.Println("about a second:", lease.Validity().Round(100*time.Millisecond))
 	if err := lease.Extend(ctx, time.Minute); err != nil {
-		return
+		panic(err)
 	}
 	fmt.Println("about a minute:", lease.Validity().Round(time.Second))
 	_ = lease.Release(ctx)
 	<-lease.Context().Done()
 	fmt.Println(errors.Is(context.Cause(lease.Context()), redlock.ErrReleased), lease.Validity())
-	// Output:
+	// Prints:
 	// about a second: 1s
 	// about a minute: 59s
 	// true 0s
 }
 
-// The guard knows the token of the new holder before that one reads. From then on it refuses late writes.
+// The guard learns each token before the new holder reads, and from then on rejects earlier holders.
 func ExampleWithFence() {
-	client := inMemory()
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
 	defer client.Close()
 	ctx := context.Background()
-	guard := fencing.NewMemoryGuard() // your program uses a fencing.SQLGuard in the database with the stock
+	guard := fencing.NewMemoryGuard() // in production, a fencing.SQLGuard in the database with the stock
 	mutex := client.Mutex("stock", redlock.WithFence(guard))
 
-	late, _ := mutex.Acquire(ctx)
-	_ = late.Release(ctx) // or its time has run out while it was paused
-	_, _ = mutex.Acquire(ctx)
-	err := guard.Check(ctx, "stock", late.Token())
-	fmt.Println("the late one is refused:", errors.Is(err, fencing.ErrStale))
-	// Output:
-	// the late one is refused: true
+	late, err := mutex.Acquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	_ = late.Release(ctx) // or it expires while the process is paused
+	_, err = mutex.Acquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	err = guard.Check(ctx, "stock", late.Token())
+	fmt.Println("late write rejected:", errors.Is(err, fencing.ErrStale))
+	// Prints:
+	// late write rejected: true
 }

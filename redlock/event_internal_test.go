@@ -7,11 +7,11 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-func TestWithoutAnObserverNothingIsAllocated(t *testing.T) {
-	h := &lockSpec{client: &Client{config: &clientConfig{}}, name: "a"}
-	l := &Lease{client: h.client, spec: h, id: 7}
+func TestEmit_NoAllocsWithoutObserver(t *testing.T) {
+	ls := &lockSpec{client: &Client{config: &clientConfig{}}, name: "a"}
+	l := &Lease{client: ls.client, spec: ls, id: 7}
 	got := testing.AllocsPerRun(1000, func() {
-		c := h.beginAcquire(t.Context(), "Acquire")
+		c := ls.beginAcquire(t.Context(), "Acquire")
 		c.recordWait(1)
 		c.emitAcquired(l, quorum.Result{})
 		c.end(nil, ErrNotAcquired)
@@ -20,6 +20,6 @@ func TestWithoutAnObserverNothingIsAllocated(t *testing.T) {
 		})
 	})
 	if got != 0 {
-		t.Errorf("%v allocations for an acquisition that nobody observes", got)
+		t.Errorf("%v allocations without an observer, want 0", got)
 	}
 }

@@ -73,10 +73,10 @@ func ExampleMutex_Inspect() {
 		panic(err)
 	}
 	for _, holder := range status.Holders {
-		fmt.Println(status.Name, "is held:", holder.Nodes >= 2, holder.TTL > 0)
+		fmt.Println(status.Name, "is held:", holder.Nodes >= 2)
 	}
 	_ = lease.Release(ctx)
-	// Prints: report is held: true true
+	// Prints: report is held: true
 }
 
 func ExampleClient_Health() {

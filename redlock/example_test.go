@@ -171,9 +171,13 @@ func ExampleMutex_Acquire() {
 	}
 	defer func() { _ = held.Release(ctx) }()
 	_, err = client.Mutex("seat:A1", redlock.WithWait(20*time.Millisecond)).Acquire(ctx)
-	fmt.Println(errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrWaitExpired),
-		errors.Is(err, redlock.ErrNoQuorum))
-	// Prints: true true false
+	fmt.Println("contended:", errors.Is(err, redlock.ErrNotAcquired))
+	fmt.Println("timed out:", errors.Is(err, redlock.ErrWaitExpired))
+	fmt.Println("outage:", errors.Is(err, redlock.ErrNoQuorum))
+	// Prints:
+	// contended: true
+	// timed out: true
+	// outage: false
 }
 
 func ExampleLease() {

@@ -29,8 +29,8 @@ func TestTracker_Reports(t *testing.T) {
 		{"flapping is not logged", []reply{{0, down}, {0, up}, {0, down}}, "a=false WARN a=true INFO a=false"},
 		{
 			"quarantine costs the quorum",
-			[]reply{{0, down}, {1, quarantined}, {1, up}},
-			"a=false WARN WARN quorum=false ERROR INFO quorum=true INFO",
+			[]reply{{1, quarantined}, {0, down}, {1, up}},
+			"WARN a=false WARN quorum=false ERROR INFO quorum=true INFO",
 		},
 	}
 	for _, tt := range tests {

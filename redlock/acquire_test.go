@@ -1,8 +1,12 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,80 +15,74 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// faults are the ways in which a minority may fail.
-var faults = map[string]func(n *memnode.Node){
-	"stopped": (*memnode.Node).Stop,
-	"frozen":  (*memnode.Node).Freeze,
-	"slow":    func(n *memnode.Node) { n.Delay(3 * limit) },
-	"wiped":   (*memnode.Node).Wipe,
-}
-
-func TestASoleContenderHoldsEveryNode(t *testing.T) {
+func TestAcquire_LocksEveryNode(t *testing.T) {
 	for n := 1; n <= 5; n++ {
-		bubble(t, n, func(t *testing.T, w *world) {
-			l := acquire(t, w.client().Mutex("a"))
-			wantHeld(t, l, valid(ttl))
-			w.wantLocks(n)
-			for _, node := range w.nodes {
-				if !holds(t, node, "a", l.Holder()) {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, cl.Client().Mutex("a"))
+			locktest.WantHeld(t, l, locktest.Validity(ttl))
+			cl.WantLocks(n)
+			for _, node := range cl.Nodes {
+				if !locktest.HasLock(t, node, "a", l.Holder()) {
 					t.Errorf("%s does not know the holder", node)
 				}
 			}
 			if l.Name() != "a" || len(l.Names()) != 1 || l.Names()[0] != "a" {
 				t.Errorf("lease of %q, %q", l.Name(), l.Names())
 			}
-			release(t, l)
-			w.wantFree()
+			locktest.Release(t, l)
+			cl.WantFree()
 		})
 	}
 }
 
-func TestValidityIsCountedFromBeforeTheFirstSend(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
+func TestAcquire_ValidityStartsBeforeFirstSend(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
 			n.Delay(60 * time.Millisecond)
 		}
-		m := w.client().Mutex("a")
+		m := cl.Client().Mutex("a")
 		var l *redlock.Lease
-		wantTook(t, 60*time.Millisecond, func() { l = acquire(t, m) })
-		wantHeld(t, l, valid(ttl)-60*time.Millisecond)
+		locktest.WantElapsed(t, 60*time.Millisecond, func() { l = locktest.Acquire(t, m) })
+		locktest.WantHeld(t, l, locktest.Validity(ttl)-60*time.Millisecond)
 	})
 }
 
-func TestValidityIsCountedFromBeforeTheFirstSendThoughATokenTookASecondRound(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		scatterCounters(t, w)
-		for _, n := range w.nodes {
+func TestAcquire_ValidityIncludesTokenRound(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.ScatterCounters(t, cl)
+		for _, n := range cl.Nodes {
 			n.Delay(60 * time.Millisecond)
 		}
-		m := w.client().Mutex("a")
+		m := cl.Client().Mutex("a")
 		var l *redlock.Lease
-		wantTook(t, 120*time.Millisecond, func() { l = acquire(t, m) })
-		wantHeld(t, l, valid(ttl)-120*time.Millisecond)
+		locktest.WantElapsed(t, 120*time.Millisecond, func() { l = locktest.Acquire(t, m) })
+		locktest.WantHeld(t, l, locktest.Validity(ttl)-120*time.Millisecond)
 	})
 }
 
-func TestTheDriftFactorShortensTheValidity(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		wantHeld(t, acquire(t, w.client(redlock.WithDriftFactor(0)).Mutex("a")), valid(ttl))
-		wantHeld(t, acquire(t, w.client(redlock.WithDriftFactor(0.2)).Mutex("b")), 8*time.Second-2*time.Millisecond)
+func TestAcquire_DriftFactorShortensValidity(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.WantHeld(t, locktest.Acquire(t, cl.Client(redlock.WithDriftFactor(0)).Mutex("a")), locktest.Validity(ttl))
+		locktest.WantHeld(t, locktest.Acquire(t, cl.Client(redlock.WithDriftFactor(0.2)).Mutex("b")), 8*time.Second-2*time.Millisecond)
 	})
 }
 
-func TestOfManyContendersExactlyOneWins(t *testing.T) {
+func TestAcquire_ExactlyOneContenderWins(t *testing.T) {
 	for _, contenders := range []int{2, 3, 10} {
-		bubble(t, 3, func(t *testing.T, w *world) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			var wg sync.WaitGroup
 			var won atomic.Int32
 			for i := range contenders {
-				c := w.client()
+				c := cl.Client()
 				// Every client has another node next door.
-				for k, l := range c.lines {
+				for k, l := range c.Links {
 					d := time.Duration((i+k)%3+1) * time.Millisecond
-					l.meddle(func(*node.Op) fault { return fault{delay: d} })
+					l.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 				}
 				wg.Go(func() {
 					_, err := c.Mutex("a").TryAcquire(t.Context())
@@ -92,7 +90,7 @@ func TestOfManyContendersExactlyOneWins(t *testing.T) {
 						won.Add(1)
 						return
 					}
-					wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+					locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 				})
 			}
 			wg.Wait()
@@ -103,17 +101,17 @@ func TestOfManyContendersExactlyOneWins(t *testing.T) {
 	}
 }
 
-func TestRacersWinSoonAlsoWithOneNodeDown(t *testing.T) {
+func TestAcquire_RaceResolvesQuickly(t *testing.T) {
 	for _, down := range []int{0, 1} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			for _, n := range w.nodes[:down] {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			for _, n := range cl.Nodes[:down] {
 				n.Stop()
 			}
-			clients := []*peer{w.client(), w.client(), w.client()}
+			clients := []*locktest.Client{cl.Client(), cl.Client(), cl.Client()}
 			for i, c := range clients {
-				for k, l := range c.lines {
+				for k, l := range c.Links {
 					d := time.Duration((i+k)%3+1) * time.Millisecond
-					l.meddle(func(*node.Op) fault { return fault{delay: d} })
+					l.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 				}
 			}
 			for range 30 {
@@ -121,9 +119,9 @@ func TestRacersWinSoonAlsoWithOneNodeDown(t *testing.T) {
 				var wg sync.WaitGroup
 				for _, c := range clients {
 					wg.Go(func() {
-						l := acquire(t, c.Mutex("a"))
+						l := locktest.Acquire(t, c.Mutex("a"))
 						first <- time.Since(start)
-						release(t, l)
+						locktest.Release(t, l)
 					})
 				}
 				wg.Wait()
@@ -135,57 +133,57 @@ func TestRacersWinSoonAlsoWithOneNodeDown(t *testing.T) {
 	}
 }
 
-func TestAHundredTasksNeverOverlap(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for i, n := range w.nodes {
+func TestAcquire_MutualExclusion(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for i, n := range cl.Nodes {
 			n.Delay(time.Duration(i+1) * time.Millisecond)
 		}
-		clients := []*peer{w.client(), w.client(), w.client(), w.client()}
+		clients := []*locktest.Client{cl.Client(), cl.Client(), cl.Client(), cl.Client()}
 		var wg sync.WaitGroup
 		var inside atomic.Int32
 		for i := range 100 {
 			wg.Go(func() {
-				l := acquire(t, clients[i%len(clients)].Mutex("a"))
+				l := locktest.Acquire(t, clients[i%len(clients)].Mutex("a"))
 				if n := inside.Add(1); n != 1 {
 					t.Errorf("%d tasks at once", n)
 				}
 				time.Sleep(5 * time.Millisecond)
 				inside.Add(-1)
-				release(t, l)
+				locktest.Release(t, l)
 			})
 		}
 		wg.Wait()
-		time.Sleep(limit)
-		w.wantFree()
+		time.Sleep(locktest.NodeTimeout)
+		cl.WantFree()
 	})
 }
 
-func TestNamesDoNotBlockEachOther(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestAcquire_NamesAreIndependent(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		for i := range 50 {
-			wantTook(t, 0, func() { acquire(t, c.Mutex(fmt.Sprint(i))) })
+			locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, c.Mutex(fmt.Sprint(i))) })
 		}
-		w.wantLocks(150)
+		cl.WantLocks(150)
 	})
 }
 
-func TestEverythingWorksWithAMinorityDown(t *testing.T) {
-	for name, fail := range faults {
+func TestAcquire_ToleratesMinorityFailure(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		for _, size := range []int{3, 4, 5, 7} {
 			t.Run(fmt.Sprintf("%s of %d", name, size), func(t *testing.T) {
-				bubble(t, size, func(t *testing.T, w *world) {
-					c := w.client()
-					for _, n := range w.minority() {
+				locktest.Run(t, size, func(t *testing.T, cl *locktest.Cluster) {
+					c := cl.Client()
+					for _, n := range cl.Minority() {
 						fail(n)
 					}
-					wantTook(t, 0, func() {
-						l := acquire(t, c.Mutex("a"))
-						wantHeld(t, l, valid(ttl))
-						wantErr(t, l.Verify(t.Context()), nil)
-						wantErr(t, l.Extend(t.Context(), 2*ttl), nil)
-						wantHeld(t, l, valid(2*ttl))
-						release(t, l)
+					locktest.WantElapsed(t, 0, func() {
+						l := locktest.Acquire(t, c.Mutex("a"))
+						locktest.WantHeld(t, l, locktest.Validity(ttl))
+						locktest.WantErr(t, l.Verify(t.Context()), nil)
+						locktest.WantErr(t, l.Extend(t.Context(), 2*ttl), nil)
+						locktest.WantHeld(t, l, locktest.Validity(2*ttl))
+						locktest.Release(t, l)
 					})
 				})
 			})
@@ -193,48 +191,36 @@ func TestEverythingWorksWithAMinorityDown(t *testing.T) {
 	}
 }
 
-func TestAMajorityDownIsNoQuorum(t *testing.T) {
-	for name, fail := range faults {
+func TestAcquire_NoQuorumWithMajorityDown(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // a wiped node answers
 		}
 		for _, size := range []int{1, 2, 3, 4, 5} {
 			t.Run(fmt.Sprintf("%s of %d", name, size), func(t *testing.T) {
-				bubble(t, size, func(t *testing.T, w *world) {
-					c := w.client()
-					for _, n := range w.nodes[:(size+1)/2] { // half of an even number is enough
+				locktest.Run(t, size, func(t *testing.T, cl *locktest.Cluster) {
+					c := cl.Client()
+					for _, n := range cl.Nodes[:(size+1)/2] { // half of an even number is enough
 						fail(n)
 					}
 					l, err := c.Mutex("a").TryAcquire(t.Context())
 					if l != nil {
 						t.Error("a lease without a quorum")
 					}
-					wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
 				})
 			})
 		}
 	}
 }
 
-func TestAHangingMajorityEndsATryWithinTheNodeTimeout(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		for _, n := range w.majority() {
-			n.Freeze()
-		}
-		if d := took(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > limit {
-			t.Errorf("a try took %v, one node may take %v", d, limit)
-		}
-	})
-}
-
-func TestARoundThatUsedUpTheLeaseIsLost(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		clock := &jumper{}
-		c := w.clientWith(clock, redlock.WithRetry(redlock.RetryPolicy{Attempts: 3}))
-		c.lines[0].meddle(only(node.Acquire, func(*node.Op) fault {
-			clock.jump(ttl) // the machine sleeps while the round is under way
-			return fault{}
+func TestAcquire_FailsIfRoundOutlastsTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := &locktest.FakeClock{}
+		c := cl.ClientWithClock(clock, redlock.WithRetry(redlock.RetryPolicy{Attempts: 3}))
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
+			clock.Advance(ttl) // the machine sleeps while the round is under way
+			return locktest.Fault{}
 		}))
 		for _, acquire := range []func(*testing.T) (*redlock.Lease, error){
 			func(t *testing.T) (*redlock.Lease, error) { return c.Mutex("a").TryAcquire(t.Context()) },
@@ -243,152 +229,277 @@ func TestARoundThatUsedUpTheLeaseIsLost(t *testing.T) {
 			if l, err := acquire(t); l != nil || err == nil {
 				t.Errorf("a lease that is over: %v, %v", l, err)
 			}
-			w.wantFree()
+			cl.WantFree()
 		}
 	})
 }
 
-func TestAFailedAcquireLeavesNothingOnTheNodesThatItWon(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		take(t, w.nodes[0], "a", "other", time.Minute)
-		take(t, w.nodes[1], "a", "other", time.Minute)
+func TestAcquire_RollsBackGrants(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.SetLock(t, cl.Nodes[0], "a", "other", time.Minute)
+		locktest.SetLock(t, cl.Nodes[1], "a", "other", time.Minute)
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-		w.wantLocks(2)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+		cl.WantLocks(2)
 	})
 }
 
-func TestAFailedAcquireLeavesNothingOnTheNodesThatItMayHaveWon(t *testing.T) {
-	tests := map[string]struct{ fail, mend func(n *memnode.Node) }{
+func TestAcquire_RollsBackUnconfirmedGrants(t *testing.T) {
+	tests := map[string]struct{ fail, heal func(n *memnode.Node) }{
 		"frozen":             {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
-		"too slow":           {func(n *memnode.Node) { n.Delay(3 * limit) }, func(n *memnode.Node) { n.Delay(0) }},
-		"answers just late":  {func(n *memnode.Node) { n.Delay(limit + 1) }, func(n *memnode.Node) { n.Delay(0) }},
-		"answers just there": {func(n *memnode.Node) { n.Delay(limit) }, func(n *memnode.Node) { n.Delay(0) }},
+		"too slow":           {func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
+		"answers just late":  {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout + 1) }, func(n *memnode.Node) { n.Delay(0) }},
+		"answers just there": {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				take(t, w.nodes[2], "a", "other", time.Hour)
-				test.fail(w.nodes[0])
-				test.fail(w.nodes[1])
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				locktest.SetLock(t, cl.Nodes[2], "a", "other", time.Hour)
+				test.fail(cl.Nodes[0])
+				test.fail(cl.Nodes[1])
 				if l, err := c.Mutex("a").TryAcquire(t.Context()); err == nil {
 					_ = l.Release(t.Context()) // an answer at the very limit may count
 				}
-				time.Sleep(10 * limit)
-				test.mend(w.nodes[0])
-				test.mend(w.nodes[1])
+				time.Sleep(10 * locktest.NodeTimeout)
+				test.heal(cl.Nodes[0])
+				test.heal(cl.Nodes[1])
 				time.Sleep(time.Second)
-				w.wantLocks(1)
+				cl.WantLocks(1)
 				time.Sleep(ttl)
-				if litter := w.litter(); len(litter) > 0 {
-					t.Errorf("left after the TTL: %q", litter)
+				if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+					t.Errorf("left after the TTL: %q", leaked)
 				}
 			})
 		})
 	}
 }
 
-func TestGrantsWhoseAnswersAreLostAreUndoneAndTheNextOneWins(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		c.meddle(only(node.Acquire, deafen))
+func TestAcquire_RecoversFromLostReplies(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(locktest.Only(node.Acquire, locktest.DropReply))
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
-		w.wantFree()
-		wantTook(t, 0, func() { acquire(t, w.client().Mutex("a")) })
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		cl.WantFree()
+		locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, cl.Client().Mutex("a")) })
 	})
 }
 
-func TestAForeignKeyBlocksOnlyOnAMajority(t *testing.T) {
+func TestAcquire_ForeignKeyBlocksOnlyOnMajority(t *testing.T) {
 	t.Run("on a minority neither blocks nor is touched", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			take(t, w.nodes[0], "a", "foreign", time.Hour)
-			c := w.client()
-			l := acquire(t, c.Mutex("a"))
-			wantErr(t, l.Extend(t.Context(), 2*ttl), nil)
-			release(t, l)
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.SetLock(t, cl.Nodes[0], "a", "foreign", time.Hour)
+			c := cl.Client()
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.WantErr(t, l.Extend(t.Context(), 2*ttl), nil)
+			locktest.Release(t, l)
 			synctest.Wait()
-			if !holds(t, w.nodes[0], "a", "foreign") || left(t, w.nodes[0], "a") != time.Hour {
+			if !locktest.HasLock(t, cl.Nodes[0], "a", "foreign") || locktest.LockTTL(t, cl.Nodes[0], "a") != time.Hour {
 				t.Error("the foreign key was touched")
 			}
-			w.wantLocks(1)
+			cl.WantLocks(1)
 		})
 	})
 	t.Run("on a majority blocks until it ends", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			for _, n := range w.majority() {
-				take(t, n, "a", "foreign", time.Second)
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			for _, n := range cl.Majority() {
+				locktest.SetLock(t, n, "a", "foreign", time.Second)
 			}
-			c := w.client()
+			c := cl.Client()
 			_, err := c.Mutex("a").TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-			if d := took(func() { acquire(t, c.Mutex("a")) }); d < time.Second || d > 1100*time.Millisecond {
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+			if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Mutex("a")) }); d < time.Second || d > 1100*time.Millisecond {
 				t.Errorf("acquired after %v, the foreign key ended after 1 s", d)
 			}
 		})
 	})
 }
 
-func TestAMutexIsNotReentrant(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
-		acquire(t, m)
+func TestAcquire_NotReentrant(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
+		locktest.Acquire(t, m)
 		l, err := m.TryAcquire(t.Context())
 		if l != nil {
 			t.Error("a second lease")
 		}
-		wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	})
 }
 
-func TestALockIsFreeAfterItsTTLWithoutRelease(t *testing.T) {
-	for _, d := range []time.Duration{10 * time.Millisecond, time.Second, time.Hour} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			holder := w.tiny()
-			l := acquire(t, holder.Mutex("a", redlock.WithTTL(d)))
-			holder.meddle(cut)
-			other := w.client().Mutex("a")
-			time.Sleep(d - time.Millisecond)
-			_, err := other.TryAcquire(t.Context())
-			if !errors.Is(err, redlock.ErrNotAcquired) {
-				t.Errorf("TTL %v, a millisecond before its end: %v", d, err)
-			}
-			time.Sleep(2 * time.Millisecond)
-			acquire(t, other)
-			wantOver(t, l, redlock.ErrLeaseLost)
-		})
+// A connection is made in several steps, over long links each takes its time: the first call waits for all of them, and not just
+// for as long as a node may take for an answer.
+func TestAcquire_FirstCallAwaitsConnections(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: 3 * locktest.NodeTimeout} })
+		l, err := c.Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, nil)
+		c.Inject(nil)
+		locktest.Release(t, l)
+	})
+}
+
+// The same handle serves everybody, and every acquire has a lease of its own.
+func TestAcquire_SharedHandle(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
+		var wg sync.WaitGroup
+		var mu sync.Mutex
+		holders := map[string]bool{}
+		for range 20 {
+			wg.Go(func() {
+				l := locktest.Acquire(t, m)
+				mu.Lock()
+				if holders[l.Holder()] {
+					t.Error("two leases with one holder")
+				}
+				holders[l.Holder()] = true
+				mu.Unlock()
+				time.Sleep(time.Millisecond)
+				if err := l.Release(t.Context()); err != nil && !errors.Is(err, redlock.ErrReleased) {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		cl.WantFree()
+	})
+}
+
+func TestAcquire_ZeroMutex(t *testing.T) {
+	for _, l := range []redlock.Locker{new(redlock.Mutex), new(redlock.Group), new(redlock.Semaphore), new(redlock.RWMutex).Writer()} {
+		err := redlock.Do(t.Context(), l, func(context.Context) error { panic("it ran") })
+		if !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), "not made by a client") {
+			t.Errorf("%T: %v", l, err)
+		}
 	}
 }
 
-func TestALeaseThatRanOutIsWithdrawnAtItsDeadline(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.client().Mutex("a"))
-		time.Sleep(valid(ttl) - 1)
-		w.wantLocks(3)
-		time.Sleep(time.Nanosecond)
-		w.wantFree()
+func TestAcquire_CrowdedNameDelaysNoOther(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(locktest.Latency(10 * ms))
+		for range 2000 {
+			go func() { _, _ = c.Semaphore("crowded", 1).Acquire(t.Context()) }()
+		}
+		synctest.Wait()
+		locktest.WantElapsed(t, 10*ms, func() { locktest.Acquire(t, c.Mutex("other")) })
 	})
 }
 
-func TestATTLIsCutToMilliseconds(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithTTL(time.Second+999*time.Microsecond)))
-		if v := l.Validity(); v > valid(time.Second) {
-			t.Errorf("validity %v, more than the nodes' second is worth", v)
+// A majority is frozen for longer than the TTL, while callers try in vain. When it goes on it takes what it was sent for news,
+// and locks the names for a full TTL: whoever has sent that takes it back.
+func TestAcquire_RollsBackAfterMajorityThaws(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		thaw := time.Now().Add(3 * ttl)
+		frozen := func(op *node.Op) locktest.Fault {
+			if op.Kind == node.Acquire {
+				return locktest.Fault{Late: time.Until(thaw)} // it is in the buffers of the server
+			}
+			return locktest.Disconnect(op)
+		}
+		for _, l := range c.Links[:2] {
+			l.Inject(frozen)
+		}
+		for i := range 20 {
+			_, err := c.Mutex(fmt.Sprint(i)).TryAcquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		}
+		time.Sleep(time.Until(thaw))
+		synctest.Wait()
+		cl.WantLocks(40)
+		c.Inject(nil)
+		time.Sleep(2 * time.Second)
+		cl.WantFree()
+	})
+}
+
+func TestAcquire_UnsentCallsNeedNoRollback(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: locktest.NodeTimeout / 2} }) // of the client's own
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/4)
+		defer cancel()
+		_, err := c.Mutex("a").Acquire(ctx)
+		locktest.WantErr(t, err, context.DeadlineExceeded)
+		time.Sleep(locktest.NodeTimeout)
+		if keys := cl.Keys(func(string) bool { return true }); len(keys) > 0 {
+			t.Errorf("left behind: %q", keys)
 		}
 	})
 }
 
-func TestPrefixesIsolate(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.client().Mutex("a"))
-		acquire(t, w.client(redlock.WithKeyPrefix("")).Mutex("a"))
-		acquire(t, w.client(redlock.WithKeyPrefix("other")).Mutex("a"))
-		_, err := w.client(redlock.WithKeyPrefix("lock")).Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired)
-		_, err = w.client(redlock.WithKeyPrefix("")).Mutex("lock:a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired) // as documented, the key is PREFIX:NAME
-	})
+func TestAcquire_ErrorNamesCause(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1)
+	servers[0].ACL(t, "app on >p ~jobs:* +@all")
+	for want, c := range map[string]*redlock.Client{
+		"~jobs:* ~{*}:redlock:*": locktest.OpenURLs(t, []string{"redis://app:p@" + servers[0].Addr}, redlock.WithKeyPrefix("jobs")),
+		"a proxy may":            locktest.OpenURLs(t, []string{startClosingServer(t, "")}),
+		"no deadlines":           newWrapped(t, servers, func(c net.Conn) net.Conn { return deadlineFreeConn{c} }, nil),
+	} {
+		wantAcquireError(t, c.Mutex("a"), want)
+	}
+}
+
+// In the healthy case the token costs no round trip of its own.
+func TestAcquire_UncontendedScriptCount(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers)
+	locktest.WarmUp(t, c, servers)
+	var costs []int
+	for i := range 30 {
+		name, before := fmt.Sprint("cheap", i), countScripts(servers)
+		l := locktest.AcquireBackground(t, c.Mutex(name))
+		for _, want := range []int64{1, 0} { // a release would take back an acquire that is still queued here
+			for _, s := range servers {
+				redistest.Eventually(t, fmt.Sprint(want, " locks are on ", s.Addr), func() bool { return s.DB.Exists(t.Context(), "lock:"+name).Val() == want })
+			}
+			if want == 1 {
+				locktest.ReleaseBackground(t, l)
+			}
+		}
+		costs = append(costs, countScripts(servers)-before)
+	}
+	slices.Sort(costs)
+	if n := costs[len(costs)/2]; n != 2*3 { // where a machine stops for a second, more is asked
+		t.Errorf("%d scripts for a lease on 3 nodes, want one for each acquire and release: %v", n, costs)
+	}
+}
+
+// A string that somebody else stored blocks on a majority, and neither blocks nor is touched on a minority.
+func TestAcquire_RespectsForeignKey(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers)
+	servers[0].DB.Set(t.Context(), "lock:x", "somebody", 0)
+	l := locktest.AcquireBackground(t, c.Mutex("x"))
+	locktest.ReleaseBackground(t, l)
+	servers[1].DB.Set(t.Context(), "lock:x", "somebody", 0)
+	_, err := c.Mutex("x").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	if !strings.Contains(err.Error(), "without a time limit") {
+		t.Errorf("the error does not say that the holds have no end: %v", err)
+	}
+	for _, s := range servers[:2] {
+		if s.DB.Get(t.Context(), "lock:x").Val() != "somebody" {
+			t.Error("the foreign key was touched")
+		}
+	}
+}
+
+type deadlineFreeConn struct{ net.Conn }
+
+func (deadlineFreeConn) SetReadDeadline(time.Time) error { return errors.ErrUnsupported }
+
+func countScripts(servers []*redistest.Server) (n int) {
+	for _, s := range servers {
+		n += s.Calls("evalsha") + s.Calls("eval")
+	}
+	return n
 }

@@ -9,23 +9,24 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestAnExtendingLeaseOutlivesItsTTL(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
-		other := w.client().Mutex("a")
+func TestAutoExtend_OutlivesTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+		other := cl.Client().Mutex("a")
 		for range 100 {
 			time.Sleep(ttl / 2)
 			_, err := other.TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		}
 		if !l.AutoExtending() || l.Context().Err() != nil {
 			t.Error("the lease ended")
 		}
-		release(t, l)
+		locktest.Release(t, l)
 		if l.AutoExtending() {
 			t.Error("a released lease says that it extends itself")
 		}
@@ -33,22 +34,22 @@ func TestAnExtendingLeaseOutlivesItsTTL(t *testing.T) {
 }
 
 // Leases that were acquired together need not extend together: the interval is the longest that may pass.
-func TestExtensionsFollowTheirInterval(t *testing.T) {
+func TestAutoExtend_FollowsInterval(t *testing.T) {
 	for interval, opt := range map[time.Duration]redlock.Option{
 		ttl / 3:     redlock.WithTTL(ttl),
 		time.Second: redlock.WithExtendInterval(time.Second),
 	} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client()
-			acquire(t, c.Mutex("a", redlock.WithAutoExtend(true), opt))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true), opt))
 			last := time.Now()
 			time.Sleep(60 * interval)
-			extensions := c.sent(node.Extend)
+			extensions := c.Sent(node.Extend)
 			for _, s := range extensions {
-				if d := s.at.Sub(last); d > interval {
+				if d := s.At.Sub(last); d > interval {
 					t.Errorf("%v between two extensions, want %v", d, interval)
 				}
-				last = s.at
+				last = s.At
 			}
 			if n := len(extensions); n < 59 || n > 70 {
 				t.Errorf("%d extensions in 60 intervals", n)
@@ -57,38 +58,38 @@ func TestExtensionsFollowTheirInterval(t *testing.T) {
 	}
 }
 
-func TestAcquireDoesNotExtendUnlessAsked(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
+func TestAutoExtend_OffByDefaultForAcquire(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
 		if l.AutoExtending() {
 			t.Error("extends itself")
 		}
 		time.Sleep(l.Validity() - 1)
-		wantHeld(t, l, 1)
+		locktest.WantHeld(t, l, 1)
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		wantOver(t, l, redlock.ErrLeaseLost)
-		if n := len(c.sent(node.Extend)); n != 0 {
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+		if n := len(c.Sent(node.Extend)); n != 0 {
 			t.Errorf("%d extensions", n)
 		}
 	})
 }
 
-func TestWhatIsUnknownIsNotLost(t *testing.T) {
-	for name, fail := range faults {
+func TestAutoExtend_SurvivesShortOutage(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // that is a loss
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 				time.Sleep(3 * time.Second)
-				for _, n := range w.nodes {
+				for _, n := range cl.Nodes {
 					fail(n)
 				}
 				time.Sleep(6 * time.Second)
-				for _, n := range w.nodes {
+				for _, n := range cl.Nodes {
 					n.Start()
 					n.Thaw()
 					n.Delay(0)
@@ -97,25 +98,25 @@ func TestWhatIsUnknownIsNotLost(t *testing.T) {
 				if l.Validity() == 0 || l.Context().Err() != nil {
 					t.Error("an outage shorter than the TTL ended the lease")
 				}
-				wantErr(t, l.Verify(t.Context()), nil)
+				locktest.WantErr(t, l.Verify(t.Context()), nil)
 			})
 		})
 	}
 }
 
-func TestTheDeadlineComesWhateverTheNodesDo(t *testing.T) {
-	for name, fail := range faults {
+func TestAutoExtend_ExpiresDuringLongOutage(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // that is told earlier
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
-				for _, n := range w.majority() {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+				for _, n := range cl.Majority() {
 					fail(n)
 				}
-				wantTook(t, valid(ttl), func() { <-l.Context().Done() })
-				wantOver(t, l, redlock.ErrLeaseLost)
+				locktest.WantElapsed(t, locktest.Validity(ttl), func() { <-l.Context().Done() })
+				locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 				if l.AutoExtending() {
 					t.Error("a lost lease says that it extends itself")
 				}
@@ -124,30 +125,30 @@ func TestTheDeadlineComesWhateverTheNodesDo(t *testing.T) {
 	}
 }
 
-func TestALossOnAMajorityIsToldWithinOneInterval(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+func TestAutoExtend_DetectsLossWithinInterval(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		time.Sleep(time.Second)
-		wipe(w.majority())
-		if d := took(func() { <-l.Context().Done() }); d > ttl/3 {
+		locktest.Wipe(cl.Majority())
+		if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > ttl/3 {
 			t.Errorf("told after %v", d)
 		}
-		wantOver(t, l, redlock.ErrLeaseLost)
-		time.Sleep(limit)
-		w.wantFree() // nothing was created again, and the minority's keys are gone as well
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+		time.Sleep(locktest.NodeTimeout)
+		cl.WantFree() // nothing was created again, and the minority's keys are gone as well
 	})
 }
 
 // A rival that tried at the same moment, and gave up, leaves a lease on a bare quorum. It is whole again before the next
 // extension is due, and then no longer depends on each of its nodes.
-func TestALeaseOnABareQuorumIsSoonWholeAgain(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[0], "a", "rival", 100*time.Millisecond)
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true), redlock.WithTTL(3*time.Second)))
-		w.wantLocks(3) // one of them is the rival's
+func TestAutoExtend_RepairsBareQuorum(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "rival", 100*time.Millisecond)
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true), redlock.WithTTL(3*time.Second)))
+		cl.WantLocks(3) // one of them is the rival's
 		time.Sleep(300 * time.Millisecond)
-		wipe(w.nodes[2:])
-		w.nodes[2].Stop()
+		locktest.Wipe(cl.Nodes[2:])
+		cl.Nodes[2].Stop()
 		time.Sleep(time.Minute)
 		if l.Validity() == 0 {
 			t.Errorf("lost: %v", context.Cause(l.Context()))
@@ -156,88 +157,91 @@ func TestALeaseOnABareQuorumIsSoonWholeAgain(t *testing.T) {
 }
 
 // What cannot be repaired, since the rival stays, costs a few extensions and no more.
-func TestALeaseOnABareQuorumExtendsSeldom(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[0], "a", "rival", time.Hour)
-		c := w.client()
-		acquire(t, c.Mutex("a", redlock.WithAutoExtend(true), redlock.WithExtendInterval(time.Second)))
+func TestAutoExtend_LimitsRepairAttempts(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "rival", time.Hour)
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true), redlock.WithExtendInterval(time.Second)))
 		time.Sleep(time.Minute)
-		if n := len(c.sent(node.Extend)); n < 60 || n > 340 {
+		if n := len(c.Sent(node.Extend)); n < 60 || n > 340 {
 			t.Errorf("%d extensions in 60 intervals", n)
 		}
 	})
 }
 
-func TestALeaseSurvivesNodesThatForgetOneAfterTheOther(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+func TestAutoExtend_SurvivesRollingDataLoss(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		for range 4 {
-			for _, n := range w.nodes {
+			for _, n := range cl.Nodes {
 				n.Wipe()
 				time.Sleep(2 * ttl / 3)
 			}
 		}
-		w.wantLocks(3)
-		wantErr(t, l.Verify(t.Context()), nil)
+		cl.WantLocks(3)
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
 	})
 }
 
-func TestNothingExtendsALeaseThatIsOver(t *testing.T) {
-	ends := map[string]func(t *testing.T, w *world, c *peer, l *redlock.Lease){
-		"released": func(t *testing.T, _ *world, _ *peer, l *redlock.Lease) { release(t, l) },
-		"release failed": func(t *testing.T, _ *world, c *peer, l *redlock.Lease) {
-			c.meddle(only(node.Release, answer(node.Failed(context.DeadlineExceeded, false))))
-			wantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+func TestAutoExtend_StopsWhenLeaseEnds(t *testing.T) {
+	ends := map[string]func(t *testing.T, cl *locktest.Cluster, c *locktest.Client, l *redlock.Lease){
+		"released": func(t *testing.T, _ *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) { locktest.Release(t, l) },
+		"release failed": func(t *testing.T, _ *locktest.Cluster, c *locktest.Client, l *redlock.Lease) {
+			c.Inject(locktest.Only(node.Release, locktest.Reply(node.Failed(context.DeadlineExceeded, false))))
+			locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 		},
-		"closed":  func(_ *testing.T, _ *world, c *peer, _ *redlock.Lease) { _ = c.Close() },
-		"stopped": func(_ *testing.T, _ *world, _ *peer, l *redlock.Lease) { l.StopAutoExtend() },
-		"lost":    func(_ *testing.T, w *world, _ *peer, l *redlock.Lease) { wipe(w.nodes); <-l.Context().Done() },
+		"closed":  func(_ *testing.T, _ *locktest.Cluster, c *locktest.Client, _ *redlock.Lease) { _ = c.Close() },
+		"stopped": func(_ *testing.T, _ *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) { l.StopAutoExtend() },
+		"lost": func(_ *testing.T, cl *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) {
+			locktest.Wipe(cl.Nodes)
+			<-l.Context().Done()
+		},
 	}
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
 				time.Sleep(ttl)
-				end(t, w, c, l)
+				end(t, cl, c, l)
 				if l.AutoExtending() {
 					t.Error("says that it extends itself")
 				}
-				before := len(c.sent(node.Extend)) + len(c.sent(node.Repair))
+				before := len(c.Sent(node.Extend)) + len(c.Sent(node.Repair))
 				time.Sleep(10 * ttl)
-				if n := len(c.sent(node.Extend)) + len(c.sent(node.Repair)); n != before {
+				if n := len(c.Sent(node.Extend)) + len(c.Sent(node.Repair)); n != before {
 					t.Errorf("%d operations after the end", n-before)
 				}
 				if l.Validity() != 0 {
 					t.Errorf("validity %v", l.Validity())
 				}
-				w.wantFree()
+				cl.WantFree()
 			})
 		})
 	}
 }
 
-func TestAStoppedExtensionLetsTheLeaseEndAtItsDeadline(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+func TestAutoExtend_StopLetsLeaseExpire(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		time.Sleep(time.Second)
 		l.StopAutoExtend()
 		l.StopAutoExtend()
-		wantHeld(t, l, valid(ttl)-time.Second)
-		wantTook(t, valid(ttl)-time.Second, func() { <-l.Context().Done() })
+		locktest.WantHeld(t, l, locktest.Validity(ttl)-time.Second)
+		locktest.WantElapsed(t, locktest.Validity(ttl)-time.Second, func() { <-l.Context().Done() })
 	})
 }
 
-func TestMaxHoldEndsALeaseHoweverOftenItIsExtended(t *testing.T) {
+func TestAutoExtend_EndsAtMaxHold(t *testing.T) {
 	for name, opt := range map[string]redlock.Option{
 		"extends itself": redlock.WithAutoExtend(true),
 		"long TTL":       redlock.WithTTL(time.Hour),
 	} {
 		for _, hold := range []time.Duration{redlock.MinDuration, time.Second, 30 * time.Second} {
 			t.Run(name+" "+hold.String(), func(t *testing.T) {
-				bubble(t, 3, func(t *testing.T, w *world) {
-					c := w.client()
-					l := acquire(t, c.Mutex("a", opt, redlock.WithMaxHold(hold)))
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					c := cl.Client()
+					l := locktest.Acquire(t, c.Mutex("a", opt, redlock.WithMaxHold(hold)))
 					if l.Validity() > hold {
 						t.Errorf("validity %v, it will be over after %v", l.Validity(), hold)
 					}
@@ -246,10 +250,10 @@ func TestMaxHoldEndsALeaseHoweverOftenItIsExtended(t *testing.T) {
 					if l.Validity() > hold/2 {
 						t.Errorf("validity %v, it will be over after %v", l.Validity(), hold/2)
 					}
-					wantTook(t, hold/2, func() { <-l.Context().Done() })
-					wantOver(t, l, redlock.ErrLeaseLost)
-					w.wantFree()
-					wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+					locktest.WantElapsed(t, hold/2, func() { <-l.Context().Done() })
+					locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+					cl.WantFree()
+					locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
 				})
 			})
 		}
@@ -257,10 +261,10 @@ func TestMaxHoldEndsALeaseHoweverOftenItIsExtended(t *testing.T) {
 }
 
 // WithAutoExtend: leases extend themselves until they are released, lost, or reach WithMaxHold.
-func TestAnExtendingLeaseOutlivesAShorterExtension(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
-		wantErr(t, l.Extend(t.Context(), time.Second), nil)
+func TestAutoExtend_OutlivesShorterExtension(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
 		time.Sleep(time.Minute)
 		if cause := context.Cause(l.Context()); cause != nil || l.Validity() == 0 {
 			t.Errorf("over although every node is well: %v", cause)
@@ -268,41 +272,41 @@ func TestAnExtendingLeaseOutlivesAShorterExtension(t *testing.T) {
 	})
 }
 
-func TestAnExtendingLeaseKeepsALongerExtension(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
-		wantErr(t, l.Extend(t.Context(), time.Hour), nil)
+func TestAutoExtend_KeepsLongerExtension(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
 		time.Sleep(time.Minute)
-		wantHeld(t, l, valid(time.Hour)-time.Minute)
+		locktest.WantHeld(t, l, locktest.Validity(time.Hour)-time.Minute)
 	})
 }
 
-func TestTinyTTLsDoNotLoopHot(t *testing.T) {
+func TestAutoExtend_TinyTTLDoesNotSpin(t *testing.T) {
 	t.Run("held", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.tiny(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
-			l := acquire(t, c.Mutex("a"))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
+			l := locktest.Acquire(t, c.Mutex("a"))
 			time.Sleep(time.Second)
-			wantErr(t, l.Verify(t.Context()), nil)
-			if n := len(c.sent(node.Extend)); n > 400 {
+			locktest.WantErr(t, l.Verify(t.Context()), nil)
+			if n := len(c.Sent(node.Extend)); n > 400 {
 				t.Errorf("%d extensions in a second, a third of the TTL is 3.3 ms", n)
 			}
-			release(t, l)
-			w.wantFree()
+			locktest.Release(t, l)
+			cl.WantFree()
 		})
 	})
-	for name, fail := range map[string]meddler{"cut": cut, "deaf": deafen, "failing": answer(node.Failed(errLost, false))} {
+	for name, fail := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply, "failing": locktest.Reply(node.Failed(locktest.ErrReplyLost, false))} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.tiny(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
-				l := acquire(t, c.Mutex("a"))
-				c.meddle(fail)
-				wantTook(t, valid(redlock.MinDuration), func() { <-l.Context().Done() })
-				if n := len(c.sent(node.Extend)); n > 20 {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
+				l := locktest.Acquire(t, c.Mutex("a"))
+				c.Inject(fail)
+				locktest.WantElapsed(t, locktest.Validity(redlock.MinDuration), func() { <-l.Context().Done() })
+				if n := len(c.Sent(node.Extend)); n > 20 {
 					t.Errorf("%d rounds in 8 ms", n)
 				}
 				time.Sleep(time.Minute)
-				if n := c.lines[0].calls(); n > 100 {
+				if n := c.Links[0].Calls(); n > 100 {
 					t.Errorf("%d calls for a lease of 10 ms", n)
 				}
 			})
@@ -310,116 +314,63 @@ func TestTinyTTLsDoNotLoopHot(t *testing.T) {
 	}
 }
 
-func TestFailingExtensionsAreRetriedWithMeasure(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithAutoExtend(true))
-		l := acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute)))
-		c.meddle(answer(node.Failed(errLost, false)))
+func TestAutoExtend_BacksOffOnFailure(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithAutoExtend(true))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute)))
+		c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
 		<-l.Context().Done()
-		if n := len(c.sent(node.Extend)); n < 3 || n > 600 {
+		if n := len(c.Sent(node.Extend)); n < 3 || n > 600 {
 			t.Errorf("%d rounds in 40 s", n)
 		}
 	})
 }
 
-func TestAPermanentErrorIsNoLossBeforeTheDeadline(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
-		c.meddle(answer(node.Failed(errLost, true)))
-		time.Sleep(valid(ttl) - 1)
+func TestAutoExtend_PermanentErrorKeepsDeadline(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+		c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true)))
+		time.Sleep(locktest.Validity(ttl) - 1)
 		if err := l.Context().Err(); err != nil {
 			t.Fatalf("over before its deadline: %v", context.Cause(l.Context()))
 		}
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		wantOver(t, l, redlock.ErrLeaseLost)
-	})
-}
-
-func TestASuspendEndsTheLeaseAtOnce(t *testing.T) {
-	for _, extend := range []bool{false, true} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			clock := &jumper{}
-			c := w.clientWith(clock, redlock.WithAutoExtend(extend))
-			l := acquire(t, c.Mutex("a", redlock.WithTTL(10*time.Minute)))
-			idle := acquire(t, c.Mutex("b", redlock.WithTTL(3*time.Hour)))
-			time.Sleep(time.Second)
-			clock.jump(time.Hour)
-			if v := l.Validity(); v != 0 {
-				t.Errorf("validity %v after an hour's sleep", v)
-			}
-			if v := idle.Validity(); v != valid(3*time.Hour)-time.Hour-time.Second && !extend {
-				t.Errorf("validity %v of the other lease", v)
-			}
-			if d := took(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
-				t.Errorf("the context ended after %v of running time", d)
-			}
-			wantOver(t, l, redlock.ErrLeaseLost)
-			wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
-			wantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
-			w.wantLocks(3) // b's
-		})
-	}
-}
-
-func TestASuspendCountsAgainstMaxHold(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		clock := &jumper{}
-		l := acquire(t, w.clientWith(clock).Mutex("a", redlock.WithTTL(3*time.Hour), redlock.WithMaxHold(time.Hour)))
-		clock.jump(2 * time.Hour)
-		if d := took(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
-			t.Errorf("the context ended after %v of running time", d)
-		}
-	})
-}
-
-func TestHeldLeasesNeedNoGoroutines(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithAutoExtend(true))
-		synctest.Wait()
-		before := runtime.NumGoroutine()
-		for i := range 200 {
-			acquire(t, c.Mutex(string(rune('a'+i))))
-		}
-		time.Sleep(ttl)
-		synctest.Wait()
-		if n := runtime.NumGoroutine() - before; n > 5 {
-			t.Errorf("%d goroutines for 200 idle leases", n)
-		}
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 	})
 }
 
 // One master of three is silent, and many leases were lost on another: their extensions are decided only when the silent one's time
 // is up. Nobody else's lease waits for that.
-func TestAnExtensionWaitsForNoOther(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.tiny(redlock.WithAutoExtend(true))
-		var torn []*redlock.Lease
+func TestAutoExtend_NoHeadOfLineBlocking(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.ShortTTLClient(redlock.WithAutoExtend(true))
+		var degraded []*redlock.Lease
 		for i := range 64 {
-			torn = append(torn, acquire(t, c.Mutex(fmt.Sprint(i))))
+			degraded = append(degraded, locktest.Acquire(t, c.Mutex(fmt.Sprint(i))))
 		}
-		short := acquire(t, c.Mutex("short", redlock.WithTTL(100*time.Millisecond)))
-		for _, l := range torn {
-			drop(t, w.nodes[1], l)
+		short := locktest.Acquire(t, c.Mutex("short", redlock.WithTTL(100*time.Millisecond)))
+		for _, l := range degraded {
+			locktest.DeleteLock(t, cl.Nodes[1], l)
 		}
-		c.lines[2].meddle(func(*node.Op) fault { return fault{delay: time.Hour} })
+		c.Links[2].Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: time.Hour} })
 		time.Sleep(ttl)
-		wantErr(t, context.Cause(short.Context()), nil)
+		locktest.WantErr(t, context.Cause(short.Context()), nil)
 	})
 }
 
 // Thousands of leases are extended while a master is silent.
-func TestManyExtensionsNeedFewGoroutines(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithAutoExtend(true), redlock.WithTTL(time.Minute))
+func TestAutoExtend_BoundsGoroutines(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithAutoExtend(true), redlock.WithTTL(time.Minute))
 		var held []*redlock.Lease
 		for i := range 500 {
-			held = append(held, acquire(t, c.Mutex(fmt.Sprint(i))))
+			held = append(held, locktest.Acquire(t, c.Mutex(fmt.Sprint(i))))
 		}
 		synctest.Wait()
 		before := runtime.NumGoroutine()
-		w.nodes[2].Freeze()
+		cl.Nodes[2].Freeze()
 		most := 0
 		for range 300 {
 			time.Sleep(time.Minute / 1000)
@@ -429,7 +380,54 @@ func TestManyExtensionsNeedFewGoroutines(t *testing.T) {
 			t.Errorf("%d goroutines", most)
 		}
 		for _, l := range held {
-			wantErr(t, context.Cause(l.Context()), nil)
+			locktest.WantErr(t, context.Cause(l.Context()), nil)
 		}
 	})
+}
+
+// Every master forgets once, with time to mend between: leases, of every primitive, live on where they extend themselves.
+func TestAutoExtend_RepairsEveryPrimitive(t *testing.T) {
+	for name, newLock := range map[string]func(c *redlock.Client) redlock.Locker{
+		"permits": func(c *redlock.Client) redlock.Locker { return c.Semaphore("a", 3) },
+		"readers": func(c *redlock.Client) redlock.Locker { return c.RWMutex("a").Reader() },
+		"writer":  func(c *redlock.Client) redlock.Locker { return c.RWMutex("a").Writer() },
+		"group":   func(c *redlock.Client) redlock.Locker { return c.Group([]string{"a", "b", "c"}) },
+	} {
+		for _, n := range []int{3, 5} {
+			t.Run(fmt.Sprint(name, n), func(t *testing.T) {
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = locktest.Unguarded
+					var leases []*redlock.Lease
+					for len(leases) < 3 {
+						leases = append(leases, locktest.Acquire(t, newLock(cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true)).Client)))
+						if name != "permits" && name != "readers" {
+							break
+						}
+					}
+					rival := cl.Client().Semaphore("a", 3).TryAcquire
+					switch name {
+					case "group":
+						rival = cl.Client().Mutex("b").TryAcquire
+					case "readers", "writer":
+						rival = cl.Client().RWMutex("a").Writer().TryAcquire
+					}
+					for i := range 2 * n {
+						cl.Nodes[i%n].Wipe()
+						time.Sleep(1500 * ms)
+						for _, l := range leases {
+							if err := l.Verify(t.Context()); err != nil {
+								t.Fatalf("after %d: %v", i, err)
+							}
+						}
+						_, err := rival(t.Context())
+						locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+					}
+					for _, l := range leases {
+						locktest.Release(t, l)
+					}
+					cl.WantNoLeaks(3 * time.Second)
+				})
+			})
+		}
+	}
 }

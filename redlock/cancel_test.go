@@ -2,19 +2,17 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-var errCause = errors.New("the caller's reason")
-
-func TestACancelledContextTouchesNoNode(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestCancel_BeforeCallSendsNothing(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errCause)
 		for range 50 {
@@ -23,139 +21,170 @@ func TestACancelledContextTouchesNoNode(t *testing.T) {
 				if l != nil {
 					t.Fatal("a lease on a context that had ended")
 				}
-				wantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				wantErr(t, err, errCause)
+				locktest.WantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, errCause)
 			}
 		}
-		for _, l := range c.lines {
-			if n := l.calls(); n != 0 {
+		for _, l := range c.Links {
+			if n := l.Calls(); n != 0 {
 				t.Errorf("%d calls", n)
 			}
 		}
 	})
 }
 
-func TestTheEndOfTheContextEndsTheWaitAtOnce(t *testing.T) {
+func TestCancel_EndsWaitImmediately(t *testing.T) {
 	tests := map[string]struct {
-		prepare func(t *testing.T, w *world)
+		prepare func(t *testing.T, cl *locktest.Cluster)
 		class   error
 	}{
-		"held":    {func(t *testing.T, w *world) { hold(t, w) }, redlock.ErrNotAcquired},
-		"stopped": {func(_ *testing.T, w *world) { w.nodes[0].Stop(); w.nodes[1].Stop() }, redlock.ErrNoQuorum},
-		"frozen":  {func(_ *testing.T, w *world) { w.nodes[0].Freeze(); w.nodes[1].Freeze() }, redlock.ErrNoQuorum},
+		"held":    {func(t *testing.T, cl *locktest.Cluster) { locktest.Hold(t, cl) }, redlock.ErrNotAcquired},
+		"stopped": {func(_ *testing.T, cl *locktest.Cluster) { cl.Nodes[0].Stop(); cl.Nodes[1].Stop() }, redlock.ErrNoQuorum},
+		"frozen":  {func(_ *testing.T, cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze() }, redlock.ErrNoQuorum},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				test.prepare(t, w)
-				m := w.client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour})).Mutex("a")
-				before := len(w.locks())
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				test.prepare(t, cl)
+				m := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour})).Mutex("a")
+				before := len(cl.Locks())
 				ctx, cancel := context.WithCancelCause(t.Context())
 				time.AfterFunc(time.Second, func() { cancel(errCause) })
-				wantTook(t, time.Second, func() {
+				locktest.WantElapsed(t, time.Second, func() {
 					_, err := m.Acquire(ctx)
-					wantErr(t, err, context.Canceled, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted)
-					wantErr(t, err, errCause)
-					wantErr(t, err, test.class)
+					locktest.WantErr(t, err, context.Canceled, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted)
+					locktest.WantErr(t, err, errCause)
+					locktest.WantErr(t, err, test.class)
 				})
 				deadline, cancelDeadline := context.WithTimeout(t.Context(), time.Second)
 				defer cancelDeadline()
-				wantTook(t, time.Second, func() {
+				locktest.WantElapsed(t, time.Second, func() {
 					_, err := m.Acquire(deadline)
-					wantErr(t, err, context.DeadlineExceeded, redlock.ErrWaitExpired, context.Canceled)
-					wantErr(t, err, test.class)
+					locktest.WantErr(t, err, context.DeadlineExceeded, redlock.ErrWaitExpired, context.Canceled)
+					locktest.WantErr(t, err, test.class)
 				})
-				w.wantLocks(before)
+				cl.WantLocks(before)
 			})
 		})
 	}
 }
 
-func TestADeadlineInterruptsARoundUnderWay(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
-			n.Delay(limit)
+func TestCancel_DeadlineInterruptsRound(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout)
 		}
 		for _, acquire := range []func(*redlock.Mutex, context.Context) (*redlock.Lease, error){(*redlock.Mutex).Acquire, (*redlock.Mutex).TryAcquire} {
-			ctx, cancel := context.WithTimeout(t.Context(), limit/2)
-			wantTook(t, limit/2, func() {
-				_, err := acquire(w.client().Mutex("a"), ctx)
-				wantErr(t, err, context.DeadlineExceeded)
+			ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
+			locktest.WantElapsed(t, locktest.NodeTimeout/2, func() {
+				_, err := acquire(cl.Client().Mutex("a"), ctx)
+				locktest.WantErr(t, err, context.DeadlineExceeded)
 			})
 			cancel()
-			time.Sleep(5 * limit)
-			w.wantFree()
+			time.Sleep(5 * locktest.NodeTimeout)
+			cl.WantFree()
 		}
 	})
 }
 
 // Whenever the caller gives up, it has either a lease or an error, and with an error nothing stays locked.
-func TestCancelAtAnyMomentLeavesALeaseOrNothing(t *testing.T) {
+func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 	for _, counters := range []string{"equal", "scattered"} { // scattered ones need a raise
 		for at := time.Duration(0); at <= 60*time.Millisecond; at += time.Millisecond {
-			bubble(t, 3, func(t *testing.T, w *world) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				if counters == "scattered" {
-					scatterCounters(t, w)
+					locktest.ScatterCounters(t, cl)
 				}
-				for i, n := range w.nodes {
+				for i, n := range cl.Nodes {
 					n.Delay(time.Duration(20+2*i) * time.Millisecond)
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), at)
 				defer cancel()
-				l, err := w.client().Mutex("a").Acquire(ctx)
+				l, err := cl.Client().Mutex("a").Acquire(ctx)
 				if (l == nil) == (err == nil) {
 					t.Fatalf("cancelled after %v: %v, %v", at, l, err)
 				}
 				if err != nil {
-					wantErr(t, err, context.DeadlineExceeded)
+					locktest.WantErr(t, err, context.DeadlineExceeded)
 				} else {
-					wantErr(t, l.Verify(t.Context()), nil)
-					release(t, l)
+					locktest.WantErr(t, l.Verify(t.Context()), nil)
+					locktest.Release(t, l)
 				}
-				time.Sleep(2 * limit)
-				w.wantFree()
-				if litter := w.litter(); len(litter) > 0 {
-					t.Errorf("cancelled after %v, left behind: %q", at, litter)
+				time.Sleep(2 * locktest.NodeTimeout)
+				cl.WantFree()
+				if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+					t.Errorf("cancelled after %v, left behind: %q", at, leaked)
 				}
 			})
 		}
 	}
 }
 
-func TestAnOwnTimeoutOfANodeIsNotTheCallersDeadline(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
+func TestCancel_NodeTimeoutIsNotCallerDeadline(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
 			n.Freeze()
 		}
-		_, err := w.client().Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
+		_, err := cl.Client().Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
 	})
 }
 
 // New masters have to hear from the client that they are new. Whoever gives up in the meantime is told of that, and not of
 // an outage.
-func TestGivingUpOnNewMastersIsNoOutage(t *testing.T) {
+func TestCancel_DuringBootstrapIsNoOutage(t *testing.T) {
 	for name, test := range map[string]struct {
-		end  func(c *peer, cancel func())
+		end  func(c *locktest.Client, cancel func())
 		want error
 	}{
-		"cancelled": {func(_ *peer, cancel func()) { cancel() }, context.Canceled},
-		"closed":    {func(c *peer, _ func()) { _ = c.Close() }, redlock.ErrClosed},
+		"cancelled": {func(_ *locktest.Client, cancel func()) { cancel() }, context.Canceled},
+		"closed":    {func(c *locktest.Client, _ func()) { _ = c.Close() }, redlock.ErrClosed},
 	} {
-		for after := time.Millisecond; after < limit; after += limit / 20 {
+		for after := time.Millisecond; after < locktest.NodeTimeout; after += locktest.NodeTimeout / 20 {
 			t.Run(fmt.Sprint(name, " after ", after), func(t *testing.T) {
-				bubble(t, 3, func(t *testing.T, w *world) {
-					for _, n := range w.nodes {
-						n.Delay(limit / 3)
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					for _, n := range cl.Nodes {
+						n.Delay(locktest.NodeTimeout / 3)
 					}
-					c := w.client(redlock.WithKeyPrefix("new"))
+					c := cl.Client(redlock.WithKeyPrefix("new"))
 					ctx, cancel := context.WithCancel(t.Context())
 					defer cancel()
 					time.AfterFunc(after, func() { test.end(c, cancel) })
 					_, err := c.Mutex("a").TryAcquire(ctx)
-					wantErr(t, err, test.want, redlock.ErrNoQuorum)
+					locktest.WantErr(t, err, test.want, redlock.ErrNoQuorum)
 				})
 			})
 		}
 	}
+}
+
+// Cancel while nothing answers, at all stages of a wait: it returns within the node timeout and leaves nothing.
+func TestCancel_EndsWaitDuringOutage(t *testing.T) {
+	t.Parallel()
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		for _, after := range []time.Duration{0, 30 * ms, 99 * ms, 300 * ms, 5 * time.Second} {
+			l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+			ctx, cancel := context.WithCancel(t.Context())
+			c := cl.Client()
+			done := make(chan error)
+			go func() { _, err := newLock(c.Client).Acquire(ctx); done <- err }()
+			time.Sleep(50 * ms)
+			for _, n := range cl.Nodes {
+				n.Freeze()
+			}
+			time.Sleep(after)
+			cancel()
+			if d := locktest.Elapsed(func() { locktest.WantErr(t, <-done, context.Canceled) }); d > locktest.NodeTimeout {
+				t.Errorf("cancel after %v returned after %v", after, d)
+			}
+			for _, n := range cl.Nodes {
+				n.Thaw()
+			}
+			time.Sleep(time.Second)
+			if err := l.Release(t.Context()); err != nil {
+				t.Error(err)
+			}
+			cl.WantNoLeaks(11 * time.Second) // the marks of late acquires live for a TTL
+		}
+	})
 }

@@ -12,16 +12,14 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-var errBody = errors.New("the body's own")
-
-type ctxKey struct{}
-
-func TestDoRunsUnderALeaseThatExtendsItselfAndReleases(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_ExtendsAndReleases(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		ctx := context.WithValue(t.Context(), ctxKey{}, "kept")
 		var lease *redlock.Lease
 		err := redlock.Do(ctx, c.Mutex("a"), func(ctx context.Context) error {
@@ -36,15 +34,15 @@ func TestDoRunsUnderALeaseThatExtendsItselfAndReleases(t *testing.T) {
 			lease = l
 			return ctx.Err()
 		})
-		wantErr(t, err, nil)
-		wantOver(t, lease, redlock.ErrReleased)
-		w.wantFree()
+		locktest.WantErr(t, err, nil)
+		locktest.WantEnded(t, lease, redlock.ErrReleased)
+		cl.WantFree()
 	})
 }
 
-func TestDoReturnsTheBodysErrorUnchanged(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
+func TestDo_ReturnsErrorUnchanged(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
 		for _, want := range []error{nil, errBody, redlock.ErrNotAcquired, redlock.ErrLeaseLost, fmt.Errorf("wrapped: %w", errBody)} {
 			if err := redlock.Do(t.Context(), m, func(context.Context) error { return want }); err != want { //nolint:errorlint // unchanged
 				t.Errorf("Do returned %v, the body %v", err, want)
@@ -54,17 +52,17 @@ func TestDoReturnsTheBodysErrorUnchanged(t *testing.T) {
 				t.Errorf("TryDo returned %v, %v, the body %v", ran, err, want)
 			}
 		}
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
 // A function that stops because its lease is lost often returns only that its context has ended. Programs ignore that at a shutdown:
 // they must not miss the loss.
-func TestDoTellsOfTheLossFirst(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a", redlock.WithMaxHold(time.Second))
+func TestDo_ReportsLossFirst(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a", redlock.WithMaxHold(time.Second))
 		for _, returned := range []func(ctx context.Context) error{
-			nothing,
+			locktest.Noop,
 			context.Cause,
 			context.Context.Err,
 			func(ctx context.Context) error { return fmt.Errorf("%w: %w", errBody, ctx.Err()) },
@@ -76,7 +74,7 @@ func TestDoTellsOfTheLossFirst(t *testing.T) {
 				own = returned(ctx)
 				return own
 			})
-			wantErr(t, err, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrLeaseLost)
 			if errors.Is(err, context.Canceled) || errors.Is(err, errBody) != errors.Is(own, errBody) {
 				t.Errorf("the function returned %v, Do %v", own, err)
 			}
@@ -88,9 +86,9 @@ func TestDoTellsOfTheLossFirst(t *testing.T) {
 	})
 }
 
-func TestDoValueReturnsWhatTheBodyReturns(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a", redlock.WithMaxHold(time.Minute), redlock.WithWait(time.Second))
+func TestDoValue_ReturnsResult(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a", redlock.WithMaxHold(time.Minute), redlock.WithWait(time.Second))
 		for name, test := range map[string]struct {
 			takes     time.Duration
 			err, want error
@@ -103,74 +101,76 @@ func TestDoValueReturnsWhatTheBodyReturns(t *testing.T) {
 				time.Sleep(test.takes)
 				return 42, test.err
 			})
-			wantErr(t, err, test.want)
+			locktest.WantErr(t, err, test.want)
 			if n != 42 {
 				t.Errorf("%s: %d", name, n)
 			}
 		}
-		acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		n, err := redlock.DoValue(t.Context(), m, func(context.Context) (int, error) { return 42, nil })
-		wantErr(t, err, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		if n != 0 {
 			t.Errorf("%d from a body that did not run", n)
 		}
 	})
 }
 
-func TestDoDoesNotRunTheBodyWithoutTheLock(t *testing.T) {
-	held := func(t *testing.T, w *world, _ *peer) { acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true))) }
-	down := func(_ *testing.T, w *world, _ *peer) { w.nodes[0].Freeze(); w.nodes[1].Stop() }
-	closed := func(_ *testing.T, _ *world, c *peer) { _ = c.Close() }
+func TestDo_SkipsFunctionWithoutLock(t *testing.T) {
+	held := func(t *testing.T, cl *locktest.Cluster, _ *locktest.Client) {
+		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+	}
+	down := func(_ *testing.T, cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[0].Freeze(); cl.Nodes[1].Stop() }
+	closed := func(_ *testing.T, _ *locktest.Cluster, c *locktest.Client) { _ = c.Close() }
 	tests := map[string]struct {
 		name    string
-		prepare func(t *testing.T, w *world, c *peer)
+		prepare func(t *testing.T, cl *locktest.Cluster, c *locktest.Client)
 		do, try error // of Do and of TryDo
 	}{
 		"held":    {"a", held, redlock.ErrNotAcquired, nil},
 		"outage":  {"a", down, redlock.ErrNoQuorum, redlock.ErrNoQuorum},
 		"closed":  {"a", closed, redlock.ErrClosed, redlock.ErrClosed},
-		"invalid": {"", func(*testing.T, *world, *peer) {}, redlock.ErrInvalid, redlock.ErrInvalid},
+		"invalid": {"", func(*testing.T, *locktest.Cluster, *locktest.Client) {}, redlock.ErrInvalid, redlock.ErrInvalid},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client(redlock.WithWait(time.Second))
-				test.prepare(t, w, c)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client(redlock.WithWait(time.Second))
+				test.prepare(t, cl, c)
 				body := func(context.Context) error { t.Error("the body ran"); return nil }
-				wantErr(t, redlock.Do(t.Context(), c.Mutex(test.name), body), test.do)
+				locktest.WantErr(t, redlock.Do(t.Context(), c.Mutex(test.name), body), test.do)
 				ran, err := redlock.TryDo(t.Context(), c.Mutex(test.name), body)
 				if ran {
 					t.Error("TryDo says that it ran")
 				}
-				wantErr(t, err, test.try)
+				locktest.WantErr(t, err, test.try)
 			})
 		})
 	}
 }
 
-func TestTryDoOfACancelledContextIsAnErrorAndNoSkip(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestTryDo_CanceledContextIsError(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		ran, err := redlock.TryDo(ctx, w.client().Mutex("a"), nothing)
+		ran, err := redlock.TryDo(ctx, cl.Client().Mutex("a"), locktest.Noop)
 		if ran {
 			t.Error("ran")
 		}
-		wantErr(t, err, context.Canceled)
-		w.wantFree()
+		locktest.WantErr(t, err, context.Canceled)
+		cl.WantFree()
 	})
 }
 
-func TestDoReleasesWhenTheBodyPanics(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
+func TestDo_ReleasesOnPanic(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
 		for _, value := range []any{"value", errBody} {
 			func() {
 				defer func() {
 					if r := recover(); r != value {
 						t.Errorf("recovered %v, want %v", r, value)
 					}
-					w.wantFree()
+					cl.WantFree()
 				}()
 				_ = redlock.Do(t.Context(), m, func(context.Context) error { panic(value) })
 			}()
@@ -178,16 +178,16 @@ func TestDoReleasesWhenTheBodyPanics(t *testing.T) {
 	})
 }
 
-func TestDoReleasesWhenTheBodyPanicsAndTheNodesAreDown(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
+func TestDo_PanicDuringOutage(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
 		defer func() {
 			if r := recover(); r != "value" {
 				t.Errorf("recovered %v", r)
 			}
 		}()
 		_ = redlock.Do(t.Context(), m, func(context.Context) error {
-			for _, n := range w.nodes {
+			for _, n := range cl.Nodes {
 				n.Freeze()
 			}
 			panic("value")
@@ -195,135 +195,135 @@ func TestDoReleasesWhenTheBodyPanicsAndTheNodesAreDown(t *testing.T) {
 	})
 }
 
-func TestDoReleasesWhenTheBodysGoroutineExits(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestDo_ReleasesOnGoexit(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = redlock.Do(t.Context(), w.client().Mutex("a"), func(context.Context) error {
+			_ = redlock.Do(t.Context(), cl.Client().Mutex("a"), func(context.Context) error {
 				runtime.Goexit()
 				return nil
 			})
 			t.Error("Do returned")
 		}()
 		<-done
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestTheBodysContextEndsWithTheCallers(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestDo_PropagatesCancellation(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cause := errors.New("the caller's reason")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(time.Second, func() { cancel(cause) })
 		var body error
-		wantTook(t, time.Second, func() {
-			body = redlock.Do(ctx, w.client().Mutex("a"), func(ctx context.Context) error {
+		locktest.WantElapsed(t, time.Second, func() {
+			body = redlock.Do(ctx, cl.Client().Mutex("a"), func(ctx context.Context) error {
 				<-ctx.Done()
 				if l, _ := redlock.FromContext(ctx); l.Validity() == 0 {
 					t.Error("the lease ended before the body did")
 				}
-				wantErr(t, ctx.Err(), context.Canceled)
-				wantErr(t, context.Cause(ctx), cause)
+				locktest.WantErr(t, ctx.Err(), context.Canceled)
+				locktest.WantErr(t, context.Cause(ctx), cause)
 				return ctx.Err()
 			})
 		})
-		wantErr(t, body, context.Canceled, redlock.ErrLeaseLost)
-		w.wantFree()
+		locktest.WantErr(t, body, context.Canceled, redlock.ErrLeaseLost)
+		cl.WantFree()
 	})
 }
 
-func TestDoTellsThatTheLeaseWasLost(t *testing.T) {
+func TestDo_ReportsLeaseLoss(t *testing.T) {
 	ends := map[string]struct {
 		opts []redlock.Option
-		lose func(w *world)
+		lose func(cl *locktest.Cluster)
 	}{
-		"majority wiped":   {nil, func(w *world) { wipe(w.majority()) }},
-		"everything hangs": {nil, func(w *world) { w.nodes[0].Freeze(); w.nodes[1].Freeze(); w.nodes[2].Freeze() }},
-		"max hold":         {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*world) {}},
-		"no extension":     {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*world) {}},
+		"majority wiped":   {nil, func(cl *locktest.Cluster) { locktest.Wipe(cl.Majority()) }},
+		"everything hangs": {nil, func(cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze(); cl.Nodes[2].Freeze() }},
+		"max hold":         {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*locktest.Cluster) {}},
+		"no extension":     {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*locktest.Cluster) {}},
 	}
 	for name, test := range ends {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				w.guard = unguarded
-				m := w.client().Mutex("a", test.opts...)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.Unguarded
+				m := cl.Client().Mutex("a", test.opts...)
 				for _, body := range []error{nil, errBody} {
 					err := redlock.Do(t.Context(), m, func(ctx context.Context) error {
-						test.lose(w)
+						test.lose(cl)
 						<-ctx.Done()
-						wantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
+						locktest.WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
 						return body
 					})
 					if body != nil {
-						wantErr(t, err, body)
+						locktest.WantErr(t, err, body)
 					} else {
-						wantErr(t, err, redlock.ErrLeaseLost)
+						locktest.WantErr(t, err, redlock.ErrLeaseLost)
 					}
-					for _, n := range w.nodes {
+					for _, n := range cl.Nodes {
 						n.Thaw()
 					}
 					time.Sleep(time.Second)
-					w.wantFree()
+					cl.WantFree()
 				}
 			})
 		})
 	}
 }
 
-func TestDoJoinsTheErrorOfTheRelease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.guard = unguarded
-		m := w.client().Mutex("a")
+func TestDo_JoinsReleaseError(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
+		m := cl.Client().Mutex("a")
 		for _, body := range []error{nil, errBody} {
 			err := redlock.Do(t.Context(), m, func(context.Context) error {
-				w.nodes[0].Stop()
-				w.nodes[1].Stop()
+				cl.Nodes[0].Stop()
+				cl.Nodes[1].Stop()
 				return body
 			})
-			wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
 			if body != nil && !errors.Is(err, body) {
 				t.Errorf("%v hides the body's error", err)
 			}
-			w.nodes[0].Start()
-			w.nodes[1].Start()
+			cl.Nodes[0].Start()
+			cl.Nodes[1].Start()
 			time.Sleep(time.Second)
-			w.wantFree()
+			cl.WantFree()
 		}
 	})
 }
 
-func TestAReleaseInsideTheBodyIsHarmless(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_AllowsEarlyRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		err := redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
 			l, _ := redlock.FromContext(ctx)
-			release(t, l)
+			locktest.Release(t, l)
 			return nil
 		})
-		wantErr(t, err, nil)
-		if n := len(c.sent(node.Release)); n != 1 {
+		locktest.WantErr(t, err, nil)
+		if n := len(c.Sent(node.Release)); n != 1 {
 			t.Errorf("%d releases", n)
 		}
 	})
 }
 
-func TestClosingTheClientEndsTheBodysContext(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_CloseCancelsFunction(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		_ = redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
 			go c.Close()
 			<-ctx.Done()
-			wantErr(t, context.Cause(ctx), redlock.ErrClosed)
+			locktest.WantErr(t, context.Cause(ctx), redlock.ErrClosed)
 			return nil
 		})
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestNestedLeasesAreFoundInnermostFirst(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_NestedLeasesInnermostFirst(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		name := func(ctx context.Context) string {
 			l, ok := redlock.FromContext(ctx)
 			if !ok {
@@ -346,40 +346,40 @@ func TestNestedLeasesAreFoundInnermostFirst(t *testing.T) {
 			}
 			return err
 		})
-		wantErr(t, err, nil)
+		locktest.WantErr(t, err, nil)
 	})
 }
 
-func TestTheInnerBodyEndsWhenTheOuterLeaseIsLost(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_OuterLossCancelsInner(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		err := redlock.Do(t.Context(), c.Mutex("outer", redlock.WithMaxHold(time.Second)), func(outer context.Context) error {
 			return redlock.Do(outer, c.Mutex("inner"), func(inner context.Context) error {
-				wantTook(t, time.Second, func() { <-inner.Done() })
-				wantErr(t, context.Cause(inner), redlock.ErrLeaseLost)
+				locktest.WantElapsed(t, time.Second, func() { <-inner.Done() })
+				locktest.WantErr(t, context.Cause(inner), redlock.ErrLeaseLost)
 				return context.Cause(inner)
 			})
 		})
-		wantErr(t, err, redlock.ErrLeaseLost)
+		locktest.WantErr(t, err, redlock.ErrLeaseLost)
 		synctest.Wait()
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestDoGivesTheLockToTheNextAtOnce(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
-		wantTook(t, 0, func() {
+func TestDo_HandsOffImmediately(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
+		locktest.WantElapsed(t, 0, func() {
 			for range 100 {
-				wantErr(t, redlock.Do(t.Context(), m, nothing), nil)
+				locktest.WantErr(t, redlock.Do(t.Context(), m, locktest.Noop), nil)
 			}
 		})
 	})
 }
 
-func TestBadArgumentsAreErrors(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestDo_InvalidArguments(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		m := c.Mutex("a")
 		never := func(context.Context) (int, error) { panic("it ran") }
 		for name, test := range map[string]struct {
@@ -390,8 +390,8 @@ func TestBadArgumentsAreErrors(t *testing.T) {
 			"no locker":   {nil, never, "the lock is nil"},
 			"nil mutex":   {(*redlock.Mutex)(nil), never, "the lock is nil"},
 			"no function": {m, nil, "the function is nil"},
-			"no lease":    {oneLease{}, never, "Acquire"},
-			"lost before": {broken{errors.Join(redlock.ErrLeaseLost, redlock.ErrInvalid)}, never, ""},
+			"no lease":    {fixedLocker{}, never, "Acquire"},
+			"lost before": {failingLocker{errors.Join(redlock.ErrLeaseLost, redlock.ErrInvalid)}, never, ""},
 		} {
 			_, value := redlock.DoValue(t.Context(), test.locker, test.fn)
 			var fn func(context.Context) error
@@ -400,20 +400,105 @@ func TestBadArgumentsAreErrors(t *testing.T) {
 			}
 			_, try := redlock.TryDo(t.Context(), test.locker, fn)
 			for _, err := range []error{value, try, redlock.Do(t.Context(), test.locker, fn), redlock.Lead(t.Context(), test.locker, fn)} {
-				wantErr(t, err, redlock.ErrInvalid)
+				locktest.WantErr(t, err, redlock.ErrInvalid)
 				if err != nil && !strings.Contains(err.Error(), test.want) {
 					t.Errorf("%s: %v", name, err)
 				}
 			}
 		}
 		_, err := redlock.Wrap(c.Client, "a", (func(context.Context, int) (int, error))(nil))(t.Context(), 1)
-		wantErr(t, err, redlock.ErrInvalid)
-		w.wantFree()
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+		cl.WantFree()
 	})
 }
 
-// broken is a Locker that has nothing but an error.
-type broken struct{ err error }
+func TestDo_SuspendCancelsFunction(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := &locktest.FakeClock{}
+		c := cl.ClientWithClock(clock)
+		err := redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
+			time.Sleep(time.Minute)
+			clock.Advance(time.Hour)
+			if d := locktest.Elapsed(func() { <-ctx.Done() }); d > 100*time.Millisecond {
+				t.Errorf("the body's context ended after %v of running time", d)
+			}
+			return nil
+		})
+		locktest.WantErr(t, err, redlock.ErrLeaseLost)
+		cl.WantFree()
+	})
+}
 
-func (b broken) Acquire(context.Context) (*redlock.Lease, error)    { return nil, b.err }
-func (b broken) TryAcquire(context.Context) (*redlock.Lease, error) { return nil, b.err }
+func TestWrap_RunsUnderLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		length := func(ctx context.Context, s string) (int, error) {
+			l, ok := redlock.FromContext(ctx)
+			if !ok || l.Name() != "word:"+s {
+				t.Errorf("runs under %v, %t", l, ok)
+			}
+			if strings.HasPrefix(s, "bad") {
+				return -1, locktest.ErrReplyLost
+			}
+			return len(s), nil
+		}
+		locked := redlock.WrapKey(c.Client, func(s string) string { return "word:" + s }, length, redlock.WithWait(time.Second))
+		if n, err := locked(t.Context(), "four"); n != 4 || err != nil {
+			t.Errorf("%d, %v", n, err)
+		}
+		if n, err := locked(t.Context(), "bad"); n != -1 || !errors.Is(err, locktest.ErrReplyLost) {
+			t.Errorf("%d, %v, want what the function returned", n, err)
+		}
+		held := locktest.Acquire(t, cl.Client().Mutex("word:four"))
+		n, err := locked(t.Context(), "four")
+		locktest.WantErr(t, err, redlock.ErrWaitExpired)
+		if n != 0 {
+			t.Errorf("%d from a function that did not run", n)
+		}
+		locktest.Release(t, held)
+
+		always := redlock.Wrap(c.Client, "word:x", length)
+		if n, err := always(t.Context(), "x"); n != 1 || err != nil {
+			t.Errorf("%d, %v", n, err)
+		}
+		without := redlock.Wrap((*redlock.Client)(nil), "word:x", length)
+		_, err = without(t.Context(), "x")
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+	})
+}
+
+// Each caller gets the number that it has counted up to, and nobody else the same.
+func TestDoValue_SerializesCallers(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	const callers = 20
+	counter, counted := 0, make(chan int, callers)
+	for range callers {
+		c := locktest.Open(t, servers)
+		go func() {
+			n, err := redlock.DoValue(t.Context(), c.Mutex("x"), func(context.Context) (int, error) {
+				counter++
+				return counter, nil
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			counted <- n
+		}()
+	}
+	seen := map[int]bool{}
+	for range callers {
+		seen[<-counted] = true
+	}
+	if len(seen) != callers || !seen[callers] {
+		t.Errorf("%d callers counted %v", callers, seen)
+	}
+	locktest.AwaitNoLocks(t, servers)
+}
+
+// broken is a Locker that has nothing but an error.
+type failingLocker struct{ err error }
+
+func (b failingLocker) Acquire(context.Context) (*redlock.Lease, error) { return nil, b.err }
+
+func (b failingLocker) TryAcquire(context.Context) (*redlock.Lease, error) { return nil, b.err }

@@ -6,22 +6,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestOpenEnv(t *testing.T) {
+func TestOpenEnv_AppliesVariables(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	t.Setenv("REDLOCK_NODES", " "+strings.Join(redistest.URLs(servers), " , ")+",")
 	t.Setenv("REDLOCK_TTL", "30s")
 	t.Setenv("REDLOCK_MAX_TTL", "50s")
 	t.Setenv("REDLOCK_NODE_TIMEOUT", "3s")
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs\n")
-	var log lines
-	c, err := redlock.OpenEnv(log.logger())
-	wantErr(t, err, nil)
+	var log locktest.Log
+	c, err := redlock.OpenEnv(log.Option())
+	locktest.WantErr(t, err, nil)
 	defer c.Close()
-	l := mustAcquire(t, c.Mutex("a"))
+	l := locktest.AcquireBackground(t, c.Mutex("a"))
 	lives := func(key string) time.Duration { // on the first master, which may not be of the quorum that was waited for
 		redistest.Eventually(t, "there is the key "+key, func() bool { return servers[0].DB.Exists(t.Context(), key).Val() == 1 })
 		return servers[0].DB.PTTL(t.Context(), key).Val()
@@ -29,30 +30,30 @@ func TestOpenEnv(t *testing.T) {
 	if ttl := lives("jobs:a"); ttl > 30*time.Second {
 		t.Errorf("the key jobs:a has a TTL of %v", ttl)
 	}
-	wantErr(t, l.Extend(t.Context(), 51*time.Second), nil)
+	locktest.WantErr(t, l.Extend(t.Context(), 51*time.Second), nil)
 	redistest.Eventually(t, "the log says that this is longer than a master that forgot is silent", func() bool {
 		return strings.Contains(log.String(), "lasts=51s maxTTL=50s")
 	})
-	mustRelease(t, l)
+	locktest.ReleaseBackground(t, l)
 
 	own, err := redlock.OpenEnv(redlock.WithKeyPrefix(""), redlock.WithTTL(40*time.Second))
-	wantErr(t, err, nil)
+	locktest.WantErr(t, err, nil)
 	defer own.Close()
-	defer mustRelease(t, mustAcquire(t, own.Mutex("b")))
+	defer locktest.ReleaseBackground(t, locktest.AcquireBackground(t, own.Mutex("b")))
 	if ttl := lives("b"); ttl > 40*time.Second {
 		t.Errorf("the key b has a TTL of %v", ttl)
 	}
 
 	t.Setenv("REDLOCK_KEY_PREFIX", "") // as some pods of a fleet may have it where others have none
 	usual, err := redlock.OpenEnv()
-	wantErr(t, err, nil)
+	locktest.WantErr(t, err, nil)
 	defer usual.Close()
-	defer mustRelease(t, mustAcquire(t, usual.Mutex("c")))
+	defer locktest.ReleaseBackground(t, locktest.AcquireBackground(t, usual.Mutex("c")))
 	lives("lock:c")
 }
 
 // Certificates are renewed while a service runs: the next connection shows the new one.
-func TestARenewedCertificateIsUsed(t *testing.T) {
+func TestOpenEnv_ReloadsCertificate(t *testing.T) {
 	server, addr, cert, key := redistest.StartTLS(t)
 	for name, value := range map[string]string{"NODES": "rediss://" + addr, "TLS_CA": cert, "TLS_CERT": cert + ".own", "TLS_KEY": key + ".own"} {
 		t.Setenv("REDLOCK_"+name, value)
@@ -60,27 +61,27 @@ func TestARenewedCertificateIsUsed(t *testing.T) {
 	install := func(cert2, key2 string) {
 		for to, from := range map[string]string{cert + ".own": cert2, key + ".own": key2} {
 			text, err := os.ReadFile(from)
-			wantErr(t, err, nil)
-			wantErr(t, os.WriteFile(to, text, 0o600), nil)
+			locktest.WantErr(t, err, nil)
+			locktest.WantErr(t, os.WriteFile(to, text, 0o600), nil)
 		}
 	}
 	install(redistest.Certificate(t)) // which the server does not know
-	c, err := redlock.OpenEnv(unhurried)
-	wantErr(t, err, nil)
+	c, err := redlock.OpenEnv(locktest.WithRedisTimeout)
+	locktest.WantErr(t, err, nil)
 	defer c.Close()
 	_, err = c.Mutex("open").TryAcquire(t.Context())
-	wantErr(t, err, redlock.ErrNoQuorum)
+	locktest.WantErr(t, err, redlock.ErrNoQuorum)
 	install(cert, key)
-	works(t, c, server.DB)
+	locktest.WantUsable(t, c, server.DB)
 }
 
-func TestOpenEnvRefusesWhatIsNotAcceptable(t *testing.T) {
+func TestOpenEnv_InvalidValues(t *testing.T) {
 	for name, value := range map[string]string{"REDLOCK_NODES": " ,", "REDLOCK_TTL": "30", "REDLOCK_MAX_TTL": "soon", "REDLOCK_NODE_TIMEOUT": "1m"} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("REDLOCK_NODES", "redis://a,redis://b,redis://c")
 			t.Setenv(name, value)
 			_, err := redlock.OpenEnv()
-			wantErr(t, err, redlock.ErrInvalid)
+			locktest.WantErr(t, err, redlock.ErrInvalid)
 			if name != "REDLOCK_NODE_TIMEOUT" && !strings.Contains(err.Error(), name) {
 				t.Error(err)
 			}

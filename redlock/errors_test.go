@@ -10,183 +10,21 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// classes are all that an error can be told apart by.
-var classes = map[string]error{
-	"not acquired": redlock.ErrNotAcquired,
-	"no quorum":    redlock.ErrNoQuorum,
-	"lost":         redlock.ErrLeaseLost,
-	"released":     redlock.ErrReleased,
-	"wait":         redlock.ErrWaitExpired,
-	"attempts":     redlock.ErrAttemptsExhausted,
-	"closed":       redlock.ErrClosed,
-	"invalid":      redlock.ErrInvalid,
-	"canceled":     context.Canceled,
-	"deadline":     context.DeadlineExceeded,
-	"cause":        errCause,
-	"node":         errLost,
-}
-
-// situation is one way to fail, and all classes that its error matches.
-type situation struct {
-	name string
-	op   string
-	fail func(t *testing.T, w *world, c *peer) error
-	want []string
-}
-
-func situations() []situation {
-	try := func(t *testing.T, c *peer, opts ...redlock.Option) error {
-		t.Helper()
-		_, err := c.Mutex("a", opts...).TryAcquire(t.Context())
-		return err
-	}
-	wait := func(ctx context.Context, c *peer, opts ...redlock.Option) error {
-		_, err := c.Mutex("a", opts...).Acquire(ctx)
-		return err
-	}
-	broken, denied := answer(node.Failed(errLost, false)), answer(node.Failed(errLost, true))
-	once := redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})
-	return []situation{
-		{"held", "acquire", func(t *testing.T, w *world, c *peer) error { hold(t, w); return try(t, c) }, []string{"not acquired"}},
-		{"outage", "acquire", func(t *testing.T, _ *world, c *peer) error { c.meddle(broken); return try(t, c) }, []string{"no quorum", "node"}},
-		{"one held, one down, one free", "acquire", func(t *testing.T, w *world, c *peer) error {
-			take(t, w.nodes[0], "a", "foreign", time.Hour)
-			c.lines[1].meddle(broken)
-			return try(t, c)
-		}, []string{"not acquired", "node"}},
-		{"two held, one down", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			c.lines[2].meddle(broken)
-			return try(t, c)
-		}, []string{"not acquired"}},
-		{"one held, two down", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			c.lines[0].meddle(broken)
-			c.lines[1].meddle(broken)
-			return try(t, c)
-		}, []string{"no quorum", "node"}},
-		{"wait over, held", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			return wait(t.Context(), c, redlock.WithWait(time.Second))
-		}, []string{"not acquired", "wait"}},
-		{"wait over, outage", "acquire", func(t *testing.T, _ *world, c *peer) error {
-			c.meddle(broken)
-			return wait(t.Context(), c, redlock.WithWait(time.Second))
-		}, []string{"no quorum", "wait", "node"}},
-		{"attempts used up, held", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			return wait(t.Context(), c, once)
-		}, []string{"not acquired", "attempts"}},
-		{"attempts used up, outage", "acquire", func(t *testing.T, _ *world, c *peer) error {
-			c.meddle(broken)
-			return wait(t.Context(), c, once)
-		}, []string{"no quorum", "attempts", "node"}},
-		{"cancelled, held", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			ctx, cancel := context.WithCancel(t.Context())
-			time.AfterFunc(time.Second, cancel)
-			return wait(ctx, c)
-		}, []string{"not acquired", "canceled"}},
-		{"cancelled with a cause, held", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			ctx, cancel := context.WithCancelCause(t.Context())
-			time.AfterFunc(time.Second, func() { cancel(errCause) })
-			return wait(ctx, c)
-		}, []string{"not acquired", "canceled", "cause"}},
-		{"deadline, outage", "acquire", func(t *testing.T, _ *world, c *peer) error {
-			c.meddle(broken)
-			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errCause)
-			defer cancel()
-			return wait(ctx, c)
-		}, []string{"no quorum", "deadline", "cause", "node"}},
-		{"permanent", "acquire", func(t *testing.T, _ *world, c *peer) error {
-			c.meddle(denied)
-			return wait(t.Context(), c)
-		}, []string{"no quorum", "node"}},
-		{"closed", "acquire", func(t *testing.T, _ *world, c *peer) error { _ = c.Close(); return try(t, c) }, []string{"closed"}},
-		{"closed while waiting", "acquire", func(t *testing.T, w *world, c *peer) error {
-			hold(t, w)
-			time.AfterFunc(time.Second, func() { _ = c.Close() })
-			return wait(t.Context(), c)
-		}, []string{"closed", "not acquired"}},
-		{"invalid", "acquire", func(t *testing.T, _ *world, c *peer) error { return try(t, c, redlock.WithTTL(1)) }, []string{"invalid"}},
-		{"extend: invalid", "extend", func(t *testing.T, _ *world, c *peer) error {
-			return acquire(t, c.Mutex("a")).Extend(t.Context(), 1)
-		}, []string{"invalid"}},
-		{"extend: permanent", "extend", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			c.meddle(denied)
-			return l.Extend(t.Context(), ttl)
-		}, []string{"no quorum", "node"}},
-		{"extend: lost", "extend", func(t *testing.T, w *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			wipe(w.nodes)
-			return l.Extend(t.Context(), ttl)
-		}, []string{"lost"}},
-		{"extend: deadline, outage", "extend", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			c.meddle(broken)
-			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errCause)
-			defer cancel()
-			return l.Extend(ctx, ttl)
-		}, []string{"no quorum", "deadline", "cause", "node"}},
-		{"extend: released", "extend", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			release(t, l)
-			return l.Extend(t.Context(), ttl)
-		}, []string{"released"}},
-		{"extend: closed", "extend", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			_ = c.Close()
-			return l.Extend(t.Context(), ttl)
-		}, []string{"closed"}},
-		{"verify: outage", "verify", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			c.meddle(broken)
-			return l.Verify(t.Context())
-		}, []string{"no quorum", "node"}},
-		{"verify: lost", "verify", func(t *testing.T, w *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			wipe(w.nodes)
-			return l.Verify(t.Context())
-		}, []string{"lost"}},
-		{"release: outage", "release", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			c.meddle(broken)
-			return l.Release(t.Context())
-		}, []string{"no quorum", "node"}},
-		{"release: lost", "release", func(t *testing.T, w *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			wipe(w.nodes)
-			return l.Release(t.Context())
-		}, []string{"lost"}},
-		{"release: again", "release", func(t *testing.T, _ *world, c *peer) error {
-			l := acquire(t, c.Mutex("a"))
-			release(t, l)
-			return l.Release(t.Context())
-		}, []string{"released"}},
-		{"shutdown: outage", "shutdown", func(t *testing.T, _ *world, c *peer) error {
-			acquire(t, c.Mutex("a"))
-			c.meddle(broken)
-			return c.Shutdown(t.Context())
-		}, []string{"no quorum", "node"}},
-	}
-}
-
 // I7: whatever fails can be told from everything else by errors.Is.
-func TestEveryFailureMatchesItsClassesAndNoOther(t *testing.T) {
-	for _, s := range situations() {
+func TestError_MatchesExactlyItsClasses(t *testing.T) {
+	for _, s := range errorCases() {
 		t.Run(s.name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				err := s.fail(t, w, w.client())
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				err := s.fail(t, cl, cl.Client())
 				want := map[string]bool{}
 				for _, c := range s.want {
 					want[c] = true
 				}
-				for name, class := range classes {
+				for name, class := range errorClasses {
 					if name == "node" && !want[name] {
 						continue // what a minority said may be told
 					}
@@ -209,28 +47,28 @@ func TestEveryFailureMatchesItsClassesAndNoOther(t *testing.T) {
 	}
 }
 
-func TestAFailedRoundListsEveryNodesAnswerInOrder(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		take(t, w.nodes[0], "a", "the-holders-secret", time.Hour)
-		c.lines[1].meddle(answer(node.Failed(errLost, false)))
-		w.nodes[2].Freeze()
+func TestError_ListsVotesInOrder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.SetLock(t, cl.Nodes[0], "a", "the-holders-secret", time.Hour)
+		c.Links[1].Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
+		cl.Nodes[2].Freeze()
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
 		var e *redlock.Error
 		if !errors.As(err, &e) || len(e.Votes) != 3 {
 			t.Fatalf("%#v", err)
 		}
 		for i, want := range []redlock.Vote{redlock.VoteRefused, redlock.VoteUnknown, redlock.VoteUnknown} {
 			v := e.Votes[i]
-			if v.Node != w.nodes[i].String() || v.Vote != want || (v.Reason != "") != (want == redlock.VoteRefused) || (v.Err != nil) != (want == redlock.VoteUnknown) {
+			if v.Node != cl.Nodes[i].String() || v.Vote != want || (v.Reason != "") != (want == redlock.VoteRefused) || (v.Err != nil) != (want == redlock.VoteUnknown) {
 				t.Errorf("vote %d is %+v, want %s", i, v, want)
 			}
 			if !strings.Contains(err.Error(), v.Node) {
 				t.Errorf("%v does not name %s", err, v.Node)
 			}
 		}
-		if !errors.Is(e.Votes[1].Err, errLost) || !errors.Is(err, errLost) {
+		if !errors.Is(e.Votes[1].Err, locktest.ErrReplyLost) || !errors.Is(err, locktest.ErrReplyLost) {
 			t.Errorf("%v hides the error of n2", err)
 		}
 		if strings.Contains(fmt.Sprintf("%v %+v", err, e.Votes), "the-holders-secret") {
@@ -239,68 +77,64 @@ func TestAFailedRoundListsEveryNodesAnswerInOrder(t *testing.T) {
 	})
 }
 
-type detailed struct{ code int }
-
-func (d *detailed) Error() string { return fmt.Sprint("code ", d.code) }
-
-func TestErrorsOfNodesAreFoundByType(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		c.lines[1].meddle(answer(node.Failed(fmt.Errorf("wrapped: %w", &detailed{7}), false)))
-		c.lines[2].meddle(answer(node.Failed(errLost, false)))
+func TestError_UnwrapsNodeErrors(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[1].Inject(locktest.Reply(node.Failed(fmt.Errorf("wrapped: %w", &codedError{7}), false)))
+		c.Links[2].Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		var d *detailed
+		var d *codedError
 		if !errors.As(err, &d) || d.code != 7 {
 			t.Errorf("%v hides the error of a node", err)
 		}
 	})
 }
 
-func TestWhatNoRetryCanMendComesBackAtOnce(t *testing.T) {
-	denied := answer(node.Failed(errLost, true))
+func TestError_PermanentFailsFast(t *testing.T) {
+	denied := locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
 	t.Run("from a majority", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client()
-			c.lines[0].meddle(denied)
-			c.lines[2].meddle(denied)
-			wantTook(t, 0, func() {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			c.Links[0].Inject(denied)
+			c.Links[2].Inject(denied)
+			locktest.WantElapsed(t, 0, func() {
 				_, err := c.Mutex("a").Acquire(t.Context())
-				wantErr(t, err, redlock.ErrNoQuorum)
-				wantErr(t, err, errLost)
+				locktest.WantErr(t, err, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, locktest.ErrReplyLost)
 			})
-			if n := len(c.lines[1].sent(node.Acquire)); n != 1 {
+			if n := len(c.Links[1].Sent(node.Acquire)); n != 1 {
 				t.Errorf("%d attempts", n)
 			}
-			w.wantFree()
+			cl.WantFree()
 		})
 	})
 	t.Run("from a minority it is a detail", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client()
-			c.lines[0].meddle(denied)
-			l := acquire(t, c.Mutex("a"))
-			wantErr(t, l.Extend(t.Context(), ttl), nil)
-			release(t, l)
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			c.Links[0].Inject(denied)
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+			locktest.Release(t, l)
 		})
 	})
 	t.Run("from one, and an outage of another, is waited for", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			w.guard = unguarded
-			c := w.client()
-			c.lines[0].meddle(denied)
-			w.nodes[1].Stop()
-			time.AfterFunc(10*time.Second, w.nodes[1].Start)
-			acquire(t, c.Mutex("a"))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Options = locktest.Unguarded
+			c := cl.Client()
+			c.Links[0].Inject(denied)
+			cl.Nodes[1].Stop()
+			time.AfterFunc(10*time.Second, cl.Nodes[1].Start)
+			locktest.Acquire(t, c.Mutex("a"))
 		})
 	})
 }
 
 // Whoever is refused reads who has the lock, but nothing by which it could be released.
-func TestWhoIsRefusedReadsWhoHoldsTheLock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestError_NamesHolderWithoutID(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		for _, l := range []redlock.Locker{c.Mutex("a"), c.RWMutex("a").Writer(), c.Semaphore("a", 1)} {
-			lease := acquire(t, l)
+			lease := locktest.Acquire(t, l)
 			_, err := l.TryAcquire(t.Context())
 			host, hostErr := os.Hostname()
 			if want := fmt.Sprintf("held by %s (pid %d)", host, os.Getpid()); hostErr != nil || !strings.Contains(err.Error(), want) {
@@ -309,17 +143,279 @@ func TestWhoIsRefusedReadsWhoHoldsTheLock(t *testing.T) {
 			if strings.Contains(err.Error(), lease.Holder()) {
 				t.Errorf("the error tells the holder's id: %v", err)
 			}
-			release(t, lease)
+			locktest.Release(t, lease)
 		}
-		held := acquire(t, w.client(redlock.WithLabel("web-3")).Mutex("a"))
+		held := locktest.Acquire(t, cl.Client(redlock.WithLabel("web-3")).Mutex("a"))
 		_, err := c.Mutex("a").TryAcquire(t.Context())
 		if !strings.Contains(err.Error(), "held by web-3 for up to 10s") {
 			t.Error(err)
 		}
-		release(t, held)
-		acquire(t, w.client(redlock.WithLabel("")).Mutex("a"))
+		locktest.Release(t, held)
+		locktest.Acquire(t, cl.Client(redlock.WithLabel("")).Mutex("a"))
 		if _, err = c.Mutex("a").TryAcquire(t.Context()); !strings.Contains(err.Error(), "held by somebody else for up to 10s") {
 			t.Error(err)
 		}
 	})
 }
+
+func TestError_LeaseLossNamesOutage(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option())
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(10*time.Second), redlock.WithAutoExtend(true)))
+		cl.Nodes[0].Stop()
+		cl.Nodes[1].Freeze()
+		<-l.Context().Done()
+		for what, err := range map[string]error{"cause": context.Cause(l.Context()), "release": l.Release(t.Context())} {
+			locktest.WantErr(t, err, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+			var e *redlock.Error
+			if !errors.As(err, &e) || len(e.Votes) != 3 || e.Votes[0].Err == nil || e.Votes[1].Err == nil {
+				t.Errorf("%s: it does not have the nodes' answers: %v", what, err)
+			}
+			for _, want := range []string{"its time ran out", "extensions had failed", "n1: unknown, connection refused", "n2: unknown, no answer within"} {
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: %v does not say %q", what, err, want)
+				}
+			}
+		}
+		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "lease lost") != 1 || !strings.Contains(got, `name=a reason="its time ran out`) {
+			t.Errorf("logged %s", got)
+		}
+	})
+}
+
+// Whoever waits in vain reads who has the lock, also where others wait before it, or have it too.
+func TestError_NamesHolderOfContendedLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		web, other := cl.Client(redlock.WithLabel("web-3")), cl.Client(redlock.WithLabel("web-4"))
+		for name, tt := range map[string]struct {
+			lock func(c *redlock.Client, name string) redlock.Locker
+			want string
+		}{
+			"mutex":      {func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name) }, "held by web-3 for"},
+			"fair":       {func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name, redlock.WithFair(true)) }, "held by web-3 for"},
+			"one permit": {func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 1) }, "held by web-3 for"},
+			"permits":    {func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 2) }, "held by web-3 and others for"},
+			"writer":     {func(c *redlock.Client, name string) redlock.Locker { return c.RWMutex(name).Writer() }, "held by web-3 for"},
+		} {
+			locktest.Acquire(t, tt.lock(web.Client, name))
+			if name == "permits" {
+				locktest.Acquire(t, tt.lock(web.Client, name))
+			}
+			errs := make(chan error)
+			for range 3 {
+				go func() {
+					ctx, cancel := context.WithTimeout(t.Context(), ttl/4)
+					defer cancel()
+					_, err := tt.lock(other.Client, name).Acquire(ctx)
+					errs <- err
+				}()
+			}
+			for range 3 {
+				if err := <-errs; !errors.Is(err, redlock.ErrNotAcquired) || !strings.Contains(err.Error(), tt.want) {
+					t.Errorf("%s: %v does not say %q", name, err, tt.want)
+				}
+			}
+		}
+		readers := cl.Client(redlock.WithLabel("web-5")).RWMutex("read").Reader()
+		locktest.Acquire(t, readers)
+		locktest.Acquire(t, readers)
+		if _, err := other.RWMutex("read").Writer().TryAcquire(t.Context()); !strings.Contains(err.Error(), "held by web-5 and others for") {
+			t.Errorf("who wants to write reads %v", err)
+		}
+	})
+}
+
+func TestError_ShortForLargeGroup(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		names := make([]string, redlock.MaxNames)
+		for i := range names {
+			names[i] = fmt.Sprintf("article-%04d", i)
+		}
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex(names[500]))
+		_, err := c.Group(names).TryAcquire(t.Context())
+		for _, want := range []string{`acquire "article-0000,article-0001,`, "more", `"article-0500" is held by`} {
+			if len(err.Error()) > 1000 || !strings.Contains(err.Error(), want) {
+				t.Errorf("%d bytes, which do not say %q: %.1000v", len(err.Error()), want, err)
+			}
+		}
+		var e *redlock.Error
+		if !errors.As(err, &e) || e.Name != strings.Join(names, ",") {
+			t.Error("programs find other names in the error")
+		}
+	})
+}
+
+// classes are all that an error can be told apart by.
+var errorClasses = map[string]error{
+	"not acquired": redlock.ErrNotAcquired,
+	"no quorum":    redlock.ErrNoQuorum,
+	"lost":         redlock.ErrLeaseLost,
+	"released":     redlock.ErrReleased,
+	"wait":         redlock.ErrWaitExpired,
+	"attempts":     redlock.ErrAttemptsExhausted,
+	"closed":       redlock.ErrClosed,
+	"invalid":      redlock.ErrInvalid,
+	"canceled":     context.Canceled,
+	"deadline":     context.DeadlineExceeded,
+	"cause":        errCause,
+	"node":         locktest.ErrReplyLost,
+}
+
+// situation is one way to fail, and all classes that its error matches.
+type errorCase struct {
+	name string
+	op   string
+	fail func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error
+	want []string
+}
+
+func errorCases() []errorCase {
+	try := func(t *testing.T, c *locktest.Client, opts ...redlock.Option) error {
+		t.Helper()
+		_, err := c.Mutex("a", opts...).TryAcquire(t.Context())
+		return err
+	}
+	wait := func(ctx context.Context, c *locktest.Client, opts ...redlock.Option) error {
+		_, err := c.Mutex("a", opts...).Acquire(ctx)
+		return err
+	}
+	broken, denied := locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
+	once := redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})
+	return []errorCase{
+		{"held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			return try(t, c)
+		}, []string{"not acquired"}},
+		{"outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { c.Inject(broken); return try(t, c) }, []string{"no quorum", "node"}},
+		{"one held, one down, one free", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.SetLock(t, cl.Nodes[0], "a", "foreign", time.Hour)
+			c.Links[1].Inject(broken)
+			return try(t, c)
+		}, []string{"not acquired", "node"}},
+		{"two held, one down", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			c.Links[2].Inject(broken)
+			return try(t, c)
+		}, []string{"not acquired"}},
+		{"one held, two down", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			c.Links[0].Inject(broken)
+			c.Links[1].Inject(broken)
+			return try(t, c)
+		}, []string{"no quorum", "node"}},
+		{"wait over, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			return wait(t.Context(), c, redlock.WithWait(time.Second))
+		}, []string{"not acquired", "wait"}},
+		{"wait over, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			c.Inject(broken)
+			return wait(t.Context(), c, redlock.WithWait(time.Second))
+		}, []string{"no quorum", "wait", "node"}},
+		{"attempts used up, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			return wait(t.Context(), c, once)
+		}, []string{"not acquired", "attempts"}},
+		{"attempts used up, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			c.Inject(broken)
+			return wait(t.Context(), c, once)
+		}, []string{"no quorum", "attempts", "node"}},
+		{"cancelled, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Second, cancel)
+			return wait(ctx, c)
+		}, []string{"not acquired", "canceled"}},
+		{"cancelled with a cause, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			ctx, cancel := context.WithCancelCause(t.Context())
+			time.AfterFunc(time.Second, func() { cancel(errCause) })
+			return wait(ctx, c)
+		}, []string{"not acquired", "canceled", "cause"}},
+		{"deadline, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			c.Inject(broken)
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errCause)
+			defer cancel()
+			return wait(ctx, c)
+		}, []string{"no quorum", "deadline", "cause", "node"}},
+		{"permanent", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			c.Inject(denied)
+			return wait(t.Context(), c)
+		}, []string{"no quorum", "node"}},
+		{"closed", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { _ = c.Close(); return try(t, c) }, []string{"closed"}},
+		{"closed while waiting", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			locktest.Hold(t, cl)
+			time.AfterFunc(time.Second, func() { _ = c.Close() })
+			return wait(t.Context(), c)
+		}, []string{"closed", "not acquired"}},
+		{"invalid", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			return try(t, c, redlock.WithTTL(1))
+		}, []string{"invalid"}},
+		{"extend: invalid", "extend", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			return locktest.Acquire(t, c.Mutex("a")).Extend(t.Context(), 1)
+		}, []string{"invalid"}},
+		{"extend: permanent", "extend", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(denied)
+			return l.Extend(t.Context(), ttl)
+		}, []string{"no quorum", "node"}},
+		{"extend: lost", "extend", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Wipe(cl.Nodes)
+			return l.Extend(t.Context(), ttl)
+		}, []string{"lost"}},
+		{"extend: deadline, outage", "extend", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(broken)
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errCause)
+			defer cancel()
+			return l.Extend(ctx, ttl)
+		}, []string{"no quorum", "deadline", "cause", "node"}},
+		{"extend: released", "extend", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Release(t, l)
+			return l.Extend(t.Context(), ttl)
+		}, []string{"released"}},
+		{"extend: closed", "extend", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			_ = c.Close()
+			return l.Extend(t.Context(), ttl)
+		}, []string{"closed"}},
+		{"verify: outage", "verify", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(broken)
+			return l.Verify(t.Context())
+		}, []string{"no quorum", "node"}},
+		{"verify: lost", "verify", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Wipe(cl.Nodes)
+			return l.Verify(t.Context())
+		}, []string{"lost"}},
+		{"release: outage", "release", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(broken)
+			return l.Release(t.Context())
+		}, []string{"no quorum", "node"}},
+		{"release: lost", "release", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Wipe(cl.Nodes)
+			return l.Release(t.Context())
+		}, []string{"lost"}},
+		{"release: again", "release", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Release(t, l)
+			return l.Release(t.Context())
+		}, []string{"released"}},
+		{"shutdown: outage", "shutdown", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+			locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(broken)
+			return c.Shutdown(t.Context())
+		}, []string{"no quorum", "node"}},
+	}
+}
+
+type codedError struct{ code int }
+
+func (d *codedError) Error() string { return fmt.Sprint("code ", d.code) }

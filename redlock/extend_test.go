@@ -10,148 +10,154 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestExtendSetsTheDeadlineFromBeforeItsFirstSend(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
+func TestExtend_ValidityStartsBeforeFirstSend(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		time.Sleep(5 * time.Second)
-		wantErr(t, l.Extend(t.Context(), ttl), nil)
-		wantHeld(t, l, valid(ttl))
-		for _, n := range w.nodes {
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
+		for _, n := range cl.Nodes {
 			n.Delay(50 * time.Millisecond)
 		}
-		wantTook(t, 50*time.Millisecond, func() { wantErr(t, l.Extend(t.Context(), 3*ttl), nil) })
-		wantHeld(t, l, valid(3*ttl)-50*time.Millisecond)
+		locktest.WantElapsed(t, 50*time.Millisecond, func() { locktest.WantErr(t, l.Extend(t.Context(), 3*ttl), nil) })
+		locktest.WantHeld(t, l, locktest.Validity(3*ttl)-50*time.Millisecond)
 	})
 }
 
-func TestExtendDoesNotAddUp(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
+func TestExtend_NotCumulative(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
 		for range 60 {
-			wantErr(t, l.Extend(t.Context(), ttl), nil)
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 		}
-		wantHeld(t, l, valid(ttl))
-		c.meddle(cut)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
+		c.Inject(locktest.Disconnect)
 		time.Sleep(ttl + time.Millisecond)
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestAShorterExtensionEndsTheLeaseEarlierAndTheKeysKeepTheirPromise(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		wantErr(t, l.Extend(t.Context(), time.Second), nil)
-		wantHeld(t, l, valid(time.Second))
-		for _, n := range w.nodes {
-			if d := left(t, n, "a"); d != ttl {
+func TestExtend_ShorterTTLKeepsKeyExpiry(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
+		locktest.WantHeld(t, l, locktest.Validity(time.Second))
+		for _, n := range cl.Nodes {
+			if d := locktest.LockTTL(t, n, "a"); d != ttl {
 				t.Errorf("%s keeps the lock for %v, it had promised %v", n, d, ttl)
 			}
 		}
-		time.Sleep(valid(time.Second))
+		time.Sleep(locktest.Validity(time.Second))
 		synctest.Wait()
-		wantOver(t, l, redlock.ErrLeaseLost)
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 	})
 }
 
-func TestExtendOfALeaseThatIsOverFailsAndTouchesNothing(t *testing.T) {
+func TestExtend_FailsAfterLeaseEnds(t *testing.T) {
 	tests := map[string]struct {
-		end  func(t *testing.T, w *world, c *peer, l *redlock.Lease)
+		end  func(t *testing.T, cl *locktest.Cluster, c *locktest.Client, l *redlock.Lease)
 		want error
 	}{
-		"run out": {func(_ *testing.T, _ *world, _ *peer, _ *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
-		"missing on a majority": {func(t *testing.T, w *world, _ *peer, l *redlock.Lease) {
-			dropAll(t, w.majority(), l)
+		"run out": {func(_ *testing.T, _ *locktest.Cluster, _ *locktest.Client, _ *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
+		"missing on a majority": {func(t *testing.T, cl *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) {
+			locktest.DeleteLocks(t, cl.Majority(), l)
 		}, redlock.ErrLeaseLost},
-		"missing everywhere": {func(t *testing.T, w *world, _ *peer, l *redlock.Lease) { dropAll(t, w.nodes, l) }, redlock.ErrLeaseLost},
-		"wiped":              {func(_ *testing.T, w *world, _ *peer, _ *redlock.Lease) { wipe(w.majority()) }, redlock.ErrLeaseLost},
-		"released":           {func(t *testing.T, _ *world, _ *peer, l *redlock.Lease) { release(t, l) }, redlock.ErrReleased},
-		"closed":             {func(_ *testing.T, _ *world, c *peer, _ *redlock.Lease) { _ = c.Close() }, redlock.ErrClosed},
+		"missing everywhere": {func(t *testing.T, cl *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) {
+			locktest.DeleteLocks(t, cl.Nodes, l)
+		}, redlock.ErrLeaseLost},
+		"wiped": {func(_ *testing.T, cl *locktest.Cluster, _ *locktest.Client, _ *redlock.Lease) {
+			locktest.Wipe(cl.Majority())
+		}, redlock.ErrLeaseLost},
+		"released": {func(t *testing.T, _ *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) { locktest.Release(t, l) }, redlock.ErrReleased},
+		"closed":   {func(_ *testing.T, _ *locktest.Cluster, c *locktest.Client, _ *redlock.Lease) { _ = c.Close() }, redlock.ErrClosed},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				l := acquire(t, c.Mutex("a"))
-				test.end(t, w, c, l)
-				wantErr(t, l.Extend(t.Context(), ttl), test.want)
-				wantErr(t, l.Extend(t.Context(), ttl), test.want) // a loss stays one
-				wantOver(t, l, test.want)
-				time.Sleep(limit)
-				w.wantFree()
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				l := locktest.Acquire(t, c.Mutex("a"))
+				test.end(t, cl, c, l)
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), test.want)
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), test.want) // a loss stays one
+				locktest.WantEnded(t, l, test.want)
+				time.Sleep(locktest.NodeTimeout)
+				cl.WantFree()
 			})
 		})
 	}
 }
 
-func TestExtendOfAStolenLeaseLeavesTheThiefAlone(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		dropAll(t, w.nodes, l)
-		thief := acquire(t, w.client().Mutex("a"))
-		wantErr(t, l.Extend(t.Context(), time.Hour), redlock.ErrLeaseLost)
-		wantOver(t, l, redlock.ErrLeaseLost)
-		for _, n := range w.nodes {
-			if d := left(t, n, "a"); d != ttl || !holds(t, n, "a", thief.Holder()) {
+func TestExtend_PreservesNewHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.DeleteLocks(t, cl.Nodes, l)
+		thief := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), redlock.ErrLeaseLost)
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+		for _, n := range cl.Nodes {
+			if d := locktest.LockTTL(t, n, "a"); d != ttl || !locktest.HasLock(t, n, "a", thief.Holder()) {
 				t.Errorf("%s: the thief's key was touched, %v left", n, d)
 			}
 		}
 	})
 }
 
-func TestExtendRefusesDurationsThatAreNone(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
+func TestExtend_InvalidDuration(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
 		for _, d := range []time.Duration{0, -1, -time.Hour, 30, redlock.MinDuration - 1, -forever} {
-			wantErr(t, l.Extend(t.Context(), d), redlock.ErrInvalid, redlock.ErrLeaseLost)
+			locktest.WantErr(t, l.Extend(t.Context(), d), redlock.ErrInvalid, redlock.ErrLeaseLost)
 		}
-		if n := len(c.sent(node.Extend)); n != 0 {
+		if n := len(c.Sent(node.Extend)); n != 0 {
 			t.Errorf("%d extensions were sent", n)
 		}
-		wantHeld(t, l, valid(ttl))
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
 	})
 }
 
-func TestExtendByTheGreatestDurationDoesNotOverflow(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
+func TestExtend_MaxDurationDoesNotOverflow(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		if err := l.Extend(t.Context(), forever); err != nil {
-			wantErr(t, err, redlock.ErrInvalid, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrLeaseLost)
 		}
 		time.Sleep(time.Second)
-		if l.Validity() < valid(ttl)-time.Second {
+		if l.Validity() < locktest.Validity(ttl)-time.Second {
 			t.Errorf("validity %v", l.Validity())
 		}
-		w.wantLocks(3)
+		cl.WantLocks(3)
 	})
 }
 
-func TestExtendRetriesTransientFailures(t *testing.T) {
-	for name, fail := range faults {
+func TestExtend_RetriesTransientFailures(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // that is a loss
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a"))
-				for _, n := range w.nodes {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, cl.Client().Mutex("a"))
+				for _, n := range cl.Nodes {
 					fail(n)
 				}
 				time.AfterFunc(2*time.Second, func() {
-					for _, n := range w.nodes {
+					for _, n := range cl.Nodes {
 						n.Start()
 						n.Thaw()
 						n.Delay(0)
 					}
 				})
-				if d := took(func() { wantErr(t, l.Extend(t.Context(), ttl), nil) }); d > 3*time.Second {
+				if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) }); d > 3*time.Second {
 					t.Errorf("took %v, the nodes were back after 2 s", d)
 				}
-				if v := l.Validity(); v < valid(ttl)-limit {
+				if v := l.Validity(); v < locktest.Validity(ttl)-locktest.NodeTimeout {
 					t.Errorf("validity %v", v)
 				}
 			})
@@ -159,23 +165,23 @@ func TestExtendRetriesTransientFailures(t *testing.T) {
 	}
 }
 
-func TestExtendWithoutAnswersEndsWithTheLease(t *testing.T) {
-	for name, fail := range map[string]meddler{"nothing arrives": cut, "answers are lost": deafen} {
+func TestExtend_StopsAtLeaseExpiry(t *testing.T) {
+	for name, fail := range map[string]locktest.Injector{"nothing arrives": locktest.Disconnect, "answers are lost": locktest.DropReply} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				l := acquire(t, c.Mutex("a"))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				l := locktest.Acquire(t, c.Mutex("a"))
 				until := l.Until()
-				c.meddle(fail)
-				if d := took(func() { wantErr(t, l.Extend(t.Context(), time.Hour), redlock.ErrLeaseLost) }); d > valid(ttl)+limit {
+				c.Inject(fail)
+				if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), time.Hour), redlock.ErrLeaseLost) }); d > locktest.Validity(ttl)+locktest.NodeTimeout {
 					t.Errorf("took %v", d)
 				}
 				synctest.Wait()
-				wantOver(t, l, redlock.ErrLeaseLost)
+				locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 				if l.Until().After(until) {
 					t.Error("a failure moved the deadline to a later time")
 				}
-				if n := len(c.sent(node.Extend)); n > 200 {
+				if n := len(c.Sent(node.Extend)); n > 200 {
 					t.Errorf("%d rounds in ten seconds", n)
 				}
 			})
@@ -183,38 +189,38 @@ func TestExtendWithoutAnswersEndsWithTheLease(t *testing.T) {
 	}
 }
 
-func TestExtendReturnsAtOnceWhenNoRetryCanHelp(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
+func TestExtend_PermanentErrorFailsFast(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
 		denied := errors.New("NOPERM")
-		c.meddle(answer(node.Failed(denied, true)))
+		c.Inject(locktest.Reply(node.Failed(denied, true)))
 		var err error
-		wantTook(t, 0, func() { err = l.Extend(t.Context(), ttl) })
-		wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
-		wantErr(t, err, denied)
-		wantHeld(t, l, valid(ttl))
+		locktest.WantElapsed(t, 0, func() { err = l.Extend(t.Context(), ttl) })
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+		locktest.WantErr(t, err, denied)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
 	})
 }
 
-func TestExtendEndsWithItsContext(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
-		c.meddle(cut)
+func TestExtend_HonorsContext(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		c.Inject(locktest.Disconnect)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		wantTook(t, time.Second, func() { wantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, redlock.ErrLeaseLost) })
-		wantHeld(t, l, valid(ttl)-time.Second)
-		c.meddle(nil)
-		wantErr(t, l.Extend(t.Context(), ttl), nil)
-		wantHeld(t, l, valid(ttl))
+		locktest.WantElapsed(t, time.Second, func() { locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, redlock.ErrLeaseLost) })
+		locktest.WantHeld(t, l, locktest.Validity(ttl)-time.Second)
+		c.Inject(nil)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
 	})
 }
 
-func TestExtendAndVerifyOnAnEndedContextFailEveryTime(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
+func TestExtend_CanceledContextAlwaysFails(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		for i := range 20 {
@@ -232,82 +238,82 @@ func TestExtendAndVerifyOnAnEndedContextFailEveryTime(t *testing.T) {
 	})
 }
 
-func TestExtendRepairsAMinorityThatLostTheLock(t *testing.T) {
+func TestExtend_RepairsMinority(t *testing.T) {
 	for _, size := range []int{3, 4, 5} {
-		bubble(t, size, func(t *testing.T, w *world) {
-			w.guard = unguarded
-			c := w.client()
-			l := acquire(t, c.Mutex("a"))
-			wipe(w.minority())
-			wantErr(t, l.Extend(t.Context(), ttl), nil)
-			w.wantLocks(size)
-			for _, n := range w.nodes {
-				if !holds(t, n, "a", l.Holder()) || left(t, n, "a") > ttl {
+		locktest.Run(t, size, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Options = locktest.Unguarded
+			c := cl.Client()
+			l := locktest.Acquire(t, c.Mutex("a"))
+			locktest.Wipe(cl.Minority())
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+			cl.WantLocks(size)
+			for _, n := range cl.Nodes {
+				if !locktest.HasLock(t, n, "a", l.Holder()) || locktest.LockTTL(t, n, "a") > ttl {
 					t.Errorf("%s was not repaired", n)
 				}
 			}
 			// Now another minority may forget, and the lease and its tokens survive that.
-			wipe(w.nodes[size-len(w.minority()):])
-			wantErr(t, l.Extend(t.Context(), ttl), nil)
-			wantErr(t, l.Verify(t.Context()), nil)
-			release(t, l)
-			w.wantFree()
-			if next := acquire(t, c.Mutex("a")); next.Token() <= l.Token() {
+			locktest.Wipe(cl.Nodes[size-len(cl.Minority()):])
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+			locktest.WantErr(t, l.Verify(t.Context()), nil)
+			locktest.Release(t, l)
+			cl.WantFree()
+			if next := locktest.Acquire(t, c.Mutex("a")); next.Token() <= l.Token() {
 				t.Errorf("token %d after %d", next.Token(), l.Token())
 			}
 		})
 	}
 }
 
-func TestARepairLeavesAForeignHolderAlone(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		drop(t, w.nodes[0], l)
-		take(t, w.nodes[0], "a", "foreign", time.Hour)
-		wantErr(t, l.Extend(t.Context(), ttl), nil)
+func TestExtend_RepairPreservesOtherHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.DeleteLock(t, cl.Nodes[0], l)
+		locktest.SetLock(t, cl.Nodes[0], "a", "foreign", time.Hour)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 		synctest.Wait()
-		if !holds(t, w.nodes[0], "a", "foreign") {
+		if !locktest.HasLock(t, cl.Nodes[0], "a", "foreign") {
 			t.Error("a repair took the lock from its holder")
 		}
 	})
 }
 
 // A node that stood still while it should have been repaired must not keep the lock after the release.
-func TestALateRepairDoesNotOutliveTheRelease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
-		w.nodes[0].Wipe()
-		c.lines[0].meddle(only(node.Repair, func(*node.Op) fault {
-			w.nodes[0].Freeze()
-			return fault{}
+func TestExtend_LateRepairDoesNotOutliveRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		cl.Nodes[0].Wipe()
+		c.Links[0].Inject(locktest.Only(node.Repair, func(*node.Op) locktest.Fault {
+			cl.Nodes[0].Freeze()
+			return locktest.Fault{}
 		}))
-		wantErr(t, l.Extend(t.Context(), ttl), nil)
-		time.Sleep(2 * limit)
-		release(t, l)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		time.Sleep(2 * locktest.NodeTimeout)
+		locktest.Release(t, l)
 		time.Sleep(ttl / 2)
-		w.nodes[0].Thaw()
+		cl.Nodes[0].Thaw()
 		time.Sleep(300 * time.Millisecond)
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestExtensionsDoNotOverlapAndKeepTheToken(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
+func TestExtend_SerializedAndKeepsToken(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
 			n.Delay(10 * time.Millisecond)
 		}
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
 		token := l.Token()
 		var wg sync.WaitGroup
 		for range 10 {
-			wg.Go(func() { wantErr(t, l.Extend(t.Context(), ttl), nil) })
+			wg.Go(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) })
 		}
 		wg.Wait()
-		at := c.sent(node.Extend)
+		at := c.Sent(node.Extend)
 		for i := 1; i < len(at); i++ {
-			if d := at[i].at.Sub(at[i-1].at); d < 10*time.Millisecond {
+			if d := at[i].At.Sub(at[i-1].At); d < 10*time.Millisecond {
 				t.Errorf("two rounds within %v, one takes 10 ms", d)
 			}
 		}
@@ -317,34 +323,34 @@ func TestExtensionsDoNotOverlapAndKeepTheToken(t *testing.T) {
 	})
 }
 
-func TestAnExtensionThatTookLongerThanItsTTLFails(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		clock := &jumper{}
-		c := w.clientWith(clock)
-		l := acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
-		c.lines[0].meddle(only(node.Extend, func(*node.Op) fault {
-			clock.jump(2 * time.Second)
-			return fault{}
+func TestExtend_FailsIfRoundOutlastsTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := &locktest.FakeClock{}
+		c := cl.ClientWithClock(clock)
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
+		c.Links[0].Inject(locktest.Only(node.Extend, func(*node.Op) locktest.Fault {
+			clock.Advance(2 * time.Second)
+			return locktest.Fault{}
 		}))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := l.Extend(ctx, time.Second); err == nil {
 			t.Error("an extension of one second that took two succeeded")
 		}
-		if v := l.Validity(); v != 0 && v > valid(time.Hour) {
+		if v := l.Validity(); v != 0 && v > locktest.Validity(time.Hour) {
 			t.Errorf("validity %v", v)
 		}
 	})
 }
 
-func TestExtendRacingReleaseEndsReleased(t *testing.T) {
+func TestExtend_RacesWithRelease(t *testing.T) {
 	for seed := range uint64(50) {
-		bubble(t, 3, func(t *testing.T, w *world) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(seed, 3))
-			for _, n := range w.nodes {
+			for _, n := range cl.Nodes {
 				n.Delay(time.Duration(rnd.IntN(20)) * time.Millisecond)
 			}
-			l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+			l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 			var wg sync.WaitGroup
 			for range 3 {
 				d := time.Duration(rnd.IntN(50)) * time.Millisecond
@@ -356,36 +362,97 @@ func TestExtendRacingReleaseEndsReleased(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Duration(rnd.IntN(50)) * time.Millisecond)
-			release(t, l)
-			wantOver(t, l, redlock.ErrReleased)
+			locktest.Release(t, l)
+			locktest.WantEnded(t, l, redlock.ErrReleased)
 			wg.Wait()
-			time.Sleep(limit)
-			w.wantFree()
+			time.Sleep(locktest.NodeTimeout)
+			cl.WantFree()
 		})
 	}
 }
 
-func wipe[N interface{ Wipe() }](nodes []N) {
-	for _, n := range nodes {
-		n.Wipe()
-	}
-}
-
 // The observers were given the error of the last try. What Extend returns says more, and is another one.
-func TestExtendDoesNotChangeAnErrorThatObserversHave(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		l := acquire(t, w.client(redlock.WithObserver(d.observe)).Mutex("a"))
-		for _, n := range w.majority() {
+func TestExtend_DoesNotMutateObservedError(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		l := locktest.Acquire(t, cl.Client(redlock.WithObserver(rec.Observe)).Mutex("a"))
+		for _, n := range cl.Majority() {
 			n.Freeze()
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		wantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded)
-		for _, e := range onlyEvents[redlock.ExtendEvent](d.since(0)) {
+		locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded)
+		for _, e := range locktest.FilterEvents[redlock.ExtendEvent](rec.Since(0)) {
 			if x, ok := e.(redlock.ExtendEvent); ok {
-				wantErr(t, x.Err, redlock.ErrNoQuorum, context.DeadlineExceeded)
+				locktest.WantErr(t, x.Err, redlock.ErrNoQuorum, context.DeadlineExceeded)
 			}
 		}
 	})
+}
+
+// A short extension that follows a longer one, whose answers were lost, must not make the keys end before the lease.
+func TestExtend_ShortAfterUnconfirmedLong(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers, redlock.WithNodeTimeout(50*time.Millisecond))
+	locktest.WarmUp(t, c, servers)
+	l := locktest.AcquireBackground(t, c.Mutex("x", redlock.WithTTL(time.Second)))
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+	defer cancel()
+	for _, s := range servers[:2] {
+		s.Freeze()
+	}
+	_ = l.Extend(ctx, 30*time.Second) // may or may not reach the frozen two
+	ctx, cancel = context.WithTimeout(context.Background(), 20*time.Millisecond)
+	defer cancel()
+	_ = l.Extend(ctx, 300*time.Millisecond)
+	for _, s := range servers[:2] {
+		s.Thaw()
+	}
+	for l.Validity() > 0 {
+		trusted, live := l.Validity(), 0
+		for _, s := range servers {
+			if left := s.DB.PTTL(context.Background(), "lock:x").Val(); left > 0 {
+				live++
+			}
+		}
+		if live < 2 && l.Validity() > 0 {
+			t.Fatalf("trusted for %v more, and on %d of 3 nodes", trusted, live)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// EXT: a node that lost its keys gets them back, while a majority still confirms; so a second loss does no harm.
+func TestExtend_RepairsRestartedNodes(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers)
+	locktest.WarmUp(t, c, servers)
+	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)), servers)
+	for _, s := range servers {
+		s.Kill()
+		s.Restart()
+		s.WaitUp()
+		redistest.Eventually(t, s.Addr+" has the lock again", func() bool { return len(s.Keys("lock:x")) == 1 })
+	}
+	if err := l.Verify(context.Background()); err != nil {
+		t.Errorf("after a rolling restart: %v", err)
+	}
+	locktest.ReleaseBackground(t, l)
+	locktest.AwaitNoLeaks(t, servers)
+}
+
+func TestExtend_NoRepairAfterMajorityLoss(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers)
+	locktest.WarmUp(t, c, servers)
+	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(false)), servers) // no extension comes between the two
+	servers[0].DB.FlushAll(context.Background())
+	servers[1].DB.FlushAll(context.Background())
+	locktest.WantErr(t, l.Extend(context.Background(), time.Minute), redlock.ErrLeaseLost)
+	locktest.WantErr(t, context.Cause(l.Context()), redlock.ErrLeaseLost)
+	locktest.AwaitNoLeaks(t, servers)
+	locktest.WantErr(t, l.Release(context.Background()), redlock.ErrLeaseLost, redlock.ErrReleased)
 }

@@ -9,74 +9,29 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// crowd watches several names; a group is a claim of each.
-type crowd map[string]*watch
-
-func newCrowd(t *testing.T, seed uint64, names ...string) crowd {
-	t.Helper()
-	x := crowd{}
-	for _, name := range names {
-		x[name] = newWatch(t, seed)
-	}
-	return x
-}
-
-func (x crowd) granted(l *redlock.Lease, id int) {
-	for _, name := range l.Names() {
-		x[name].granted(claim{l: l, id: id}, 0)
-	}
-}
-
-func (x crowd) ended(l *redlock.Lease) {
-	for _, name := range l.Names() {
-		x[name].ended(l)
-	}
-}
-
-func (x crowd) use(ctx context.Context, lk redlock.Locker, id int, d time.Duration) bool {
-	l, err := lk.Acquire(ctx)
-	if err != nil {
-		return false
-	}
-	x.granted(l, id)
-	pause(l.Context(), d)
-	x.ended(l)
-	_ = l.Release(context.Background())
-	return true
-}
-
-// some is a mutex or a group of one to three of the names, by chance.
-func some(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redlock.Locker {
-	names := []string{"a", "b", "c", "d"}
-	rnd.Shuffle(4, func(i, j int) { names[i], names[j] = names[j], names[i] })
-	if n := rnd.IntN(4); n > 0 {
-		return c.Group(names[:n], o...)
-	}
-	return c.Mutex(names[0], o...)
-}
-
 // Whoever shares a name gets it in the order of arrival, groups and single locks alike, whatever the clocks say.
-func TestFairGroupsAndMutexesAreServedInOrder(t *testing.T) {
+func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 	t.Parallel()
-	for name, trouble := range map[string]func(w *world){
-		"healthy": func(*world) {},
-		"stopped": func(w *world) { w.nodes[1].Stop() },
-		"slow":    func(w *world) { w.nodes[0].Delay(40 * ms) },
-		"wiped":   func(w *world) { time.AfterFunc(time.Second, w.nodes[2].Wipe) },
+	for name, trouble := range map[string]func(cl *locktest.Cluster){
+		"healthy": func(*locktest.Cluster) {},
+		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
+		"slow":    func(cl *locktest.Cluster) { cl.Nodes[0].Delay(40 * ms) },
+		"wiped":   func(cl *locktest.Cluster) { time.AfterFunc(time.Second, cl.Nodes[2].Wipe) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			seed := rand.Uint64()
-			bubble(t, 3, func(t *testing.T, w *world) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
-				x := newCrowd(t, seed, "a", "b", "c", "d")
-				l := acquire(t, w.client(redlock.WithTTL(time.Hour)).Group([]string{"a", "b", "c", "d"}))
-				trouble(w)
+				x := newGroupChecker(t, seed, "a", "b", "c", "d")
+				l := locktest.Acquire(t, cl.Client(redlock.WithTTL(time.Hour)).Group([]string{"a", "b", "c", "d"}))
+				trouble(cl)
 				var wg sync.WaitGroup
 				for i := range 50 {
-					lk := some(w.clientWith(skewed(time.Duration(rnd.IntN(7)-3)*time.Hour)).Client, rnd, redlock.WithFair(true))
+					lk := randomLocker(cl.ClientWithClock(locktest.SkewedClock(time.Duration(rnd.IntN(7)-3)*time.Hour)).Client, rnd, redlock.WithFair(true))
 					wg.Go(func() { x.use(t.Context(), lk, i, 20*ms) })
 					time.Sleep(50 * ms)
 				}
@@ -85,39 +40,39 @@ func TestFairGroupsAndMutexesAreServedInOrder(t *testing.T) {
 					t.Fatal(err)
 				}
 				start := time.Now()
-				release(t, l)
+				locktest.Release(t, l)
 				wg.Wait()
-				for _, a := range x {
-					a.wantOrder(len(a.order))
+				for _, chk := range x {
+					chk.WantOrder(len(chk.Grants))
 				}
 				if d := time.Since(start); d > 8*time.Second {
 					t.Errorf("seed %d: 50 holds of 20 ms took %v", seed, d)
 				}
-				for _, n := range w.nodes {
+				for _, n := range cl.Nodes {
 					n.Start()
 				}
-				w.wantIdle(11 * time.Second)
+				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
 }
 
 // A fair group does not starve beside two streams of fair single locks, one on each of its names.
-func TestAFairGroupDoesNotStarveBesideItsMembers(t *testing.T) {
+func TestFair_GroupDoesNotStarve(t *testing.T) {
 	for _, fair := range []bool{true, false} {
 		t.Run(fmt.Sprint(fair), func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				x := newCrowd(t, 0, "a", "b")
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				x := newGroupChecker(t, 0, "a", "b")
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
 				for i := range 20 {
-					m := w.client().Mutex([]string{"a", "b"}[i%2], redlock.WithFair(true))
+					m := cl.Client().Mutex([]string{"a", "b"}[i%2], redlock.WithFair(true))
 					wg.Go(func() {
 						for x.use(ctx, m, i, 10*ms) {
 						}
 					})
 				}
-				g := w.client().Group([]string{"b", "a"}, redlock.WithFair(fair))
+				g := cl.Client().Group([]string{"b", "a"}, redlock.WithFair(fair))
 				for range 10 {
 					time.Sleep(33 * ms)
 					start := time.Now()
@@ -130,36 +85,7 @@ func TestAFairGroupDoesNotStarveBesideItsMembers(t *testing.T) {
 				}
 				cancel()
 				wg.Wait()
-				w.wantIdle(11 * time.Second)
-			})
-		})
-	}
-}
-
-func TestOverlappingGroupsFinishHundredsOfRounds(t *testing.T) {
-	t.Parallel()
-	for _, fair := range []bool{true, false} {
-		t.Run(fmt.Sprint(fair), func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				x := newCrowd(t, 0, "a", "b", "c")
-				for i, n := range w.nodes {
-					n.Delay(time.Duration(i+1) * ms)
-				}
-				start := time.Now()
-				var wg sync.WaitGroup
-				for i, names := range [][]string{{"a", "b"}, {"b", "a"}, {"b", "c"}, {"c", "a"}} {
-					g := w.client().Group(names, redlock.WithFair(fair))
-					wg.Go(func() {
-						for range 50 {
-							x.use(t.Context(), g, i, ms)
-						}
-					})
-				}
-				wg.Wait()
-				if d := time.Since(start); d > 6*time.Second {
-					t.Errorf("200 holds of 1 ms took %v", d)
-				}
-				w.wantIdle(11 * time.Second)
+				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
@@ -167,21 +93,21 @@ func TestOverlappingGroupsFinishHundredsOfRounds(t *testing.T) {
 
 // However many died while they waited, their tickets end together after one heartbeat TTL, and the living notice it by their
 // next heartbeat. They are served in their order.
-func TestDeadFairWaitersAreSkipped(t *testing.T) {
+func TestFair_SkipsDeadWaiters(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"fair", "fair group", "one permit", "writer"} {
 		t.Run(kind, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, kinds[kind](w.client().Client, redlock.WithTTL(time.Hour)))
-				a := newWatch(t, 0)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
+				chk := locktest.NewChecker(t, 0)
 				var wg, dead sync.WaitGroup
 				ctx, cancel := context.WithCancel(t.Context())
-				var dying []*peer
+				var dying []*locktest.Client
 				for i := range 60 {
-					c := w.client()
-					lk := kinds[kind](c.Client)
+					c := cl.Client()
+					lk := locktest.ExclusiveKinds[kind](c.Client)
 					if i%3 == 2 {
-						wg.Go(func() { a.use(t.Context(), lk, i, 0, 5*ms) })
+						wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 5*ms) })
 					} else {
 						dying = append(dying, c)
 						dead.Go(func() {
@@ -193,48 +119,48 @@ func TestDeadFairWaitersAreSkipped(t *testing.T) {
 					time.Sleep(2 * ms)
 				}
 				for _, c := range dying {
-					c.meddle(cut)
+					c.Inject(locktest.Disconnect)
 				}
 				start := time.Now()
-				release(t, l)
+				locktest.Release(t, l)
 				wg.Wait()
-				a.wantOrder(20)
+				chk.WantOrder(20)
 				if d := time.Since(start); d > 3200*ms { // the heartbeat of the dead, and 5 ms for each of the living
 					t.Errorf("20 living among 40 dead were done after %v", d)
 				}
 				cancel()
 				dead.Wait()
-				w.wantIdle(4 * time.Second)
+				cl.WantNoLeaks(4 * time.Second)
 			})
 		})
 	}
 }
 
-func TestPositionsInLineCountFromOne(t *testing.T) {
+func TestFair_PositionsStartAtOne(t *testing.T) {
 	for _, kind := range []string{"fair", "fair group", "one permit", "writer"} {
 		for _, down := range []int{0, 1} {
 			t.Run(fmt.Sprint(kind, down), func(t *testing.T) {
-				bubble(t, 3, func(t *testing.T, w *world) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 					for i := range down {
-						w.nodes[i].Stop()
+						cl.Nodes[i].Stop()
 					}
-					l := acquire(t, kinds[kind](w.client().Client))
+					l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client))
 					if p := l.Position(); p != 0 {
 						t.Errorf("position %d of who did not wait", p)
 					}
 					var wg sync.WaitGroup
 					for i := range 12 {
-						lk := kinds[kind](w.client().Client)
+						lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
 						wg.Go(func() {
-							l := acquire(t, lk)
+							l := locktest.Acquire(t, lk)
 							if p := l.Position(); p != i+1 {
 								t.Errorf("position %d, want %d", p, i+1)
 							}
-							release(t, l)
+							locktest.Release(t, l)
 						})
 						time.Sleep(10 * ms)
 					}
-					release(t, l)
+					locktest.Release(t, l)
 					wg.Wait()
 				})
 			})
@@ -243,51 +169,51 @@ func TestPositionsInLineCountFromOne(t *testing.T) {
 }
 
 // The minimum hold keeps the first in line out too, and when it ends the first comes in at once.
-func TestAMinimumHoldKeepsWaitersInOrder(t *testing.T) {
+func TestFair_MinHoldKeepsOrder(t *testing.T) {
 	for _, kind := range []string{"mutex", "fair", "group", "fair group"} {
 		t.Run(kind, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				a := newWatch(t, 0)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				chk := locktest.NewChecker(t, 0)
 				var wg sync.WaitGroup
 				for i := range 20 {
-					lk := kinds[kind](w.client().Client, redlock.WithMinHold(500*ms))
-					wg.Go(func() { a.use(t.Context(), lk, i, 0, 5*ms) })
+					lk := locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithMinHold(500*ms))
+					wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 5*ms) })
 					time.Sleep(5 * ms)
 				}
 				wg.Wait()
-				for i := 1; i < len(a.order); i++ {
-					if d := a.order[i].at.Sub(a.order[i-1].at); d < 500*ms-ms || d > 800*ms {
-						t.Errorf("%d came %v after %d, whose minimum is 500 ms", a.order[i].id, d, a.order[i-1].id)
+				for i := 1; i < len(chk.Grants); i++ {
+					if d := chk.Grants[i].At.Sub(chk.Grants[i-1].At); d < 500*ms-ms || d > 800*ms {
+						t.Errorf("%d came %v after %d, whose minimum is 500 ms", chk.Grants[i].ID, d, chk.Grants[i-1].ID)
 					}
 				}
 				if kind != "mutex" && kind != "group" {
-					a.wantOrder(20)
+					chk.WantOrder(20)
 				}
-				w.wantIdle(11 * time.Second)
+				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
 }
 
 // An eager stream of unfair callers and tries comes between, but the fair ones keep their order and get in.
-func TestFairCallersKeepTheirOrderBesideUnfairOnes(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		a := newWatch(t, 0)
+func TestFair_KeepsOrderAmongUnfairCallers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		chk := locktest.NewChecker(t, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg, fair sync.WaitGroup
 		for i := range 10 {
-			c := w.client()
+			c := cl.Client()
 			wg.Go(func() {
 				for ctx.Err() == nil {
 					if i%2 == 0 {
-						a.use(ctx, c.Mutex("a"), 1000, 0, 3*ms)
+						chk.Use(ctx, c.Mutex("a"), 1000, 0, 3*ms)
 						continue
 					}
 					if l, err := c.Mutex("a").TryAcquire(ctx); err == nil {
-						a.granted(claim{l: l, id: 1000}, 0)
+						chk.Granted(locktest.Grant{Lease: l, ID: 1000}, 0)
 						time.Sleep(3 * ms)
-						a.ended(l)
-						release(t, l)
+						chk.Ended(l)
+						locktest.Release(t, l)
 					}
 					time.Sleep(500 * time.Microsecond)
 				}
@@ -295,8 +221,8 @@ func TestFairCallersKeepTheirOrderBesideUnfairOnes(t *testing.T) {
 		}
 		start := time.Now()
 		for i := range 50 {
-			c := w.client()
-			fair.Go(func() { a.use(t.Context(), c.Mutex("a", redlock.WithFair(true)), i, 0, 3*ms) })
+			c := cl.Client()
+			fair.Go(func() { chk.Use(t.Context(), c.Mutex("a", redlock.WithFair(true)), i, 0, 3*ms) })
 			time.Sleep(10 * ms)
 		}
 		fair.Wait()
@@ -306,28 +232,30 @@ func TestFairCallersKeepTheirOrderBesideUnfairOnes(t *testing.T) {
 		cancel()
 		wg.Wait()
 		last := -1
-		for _, c := range a.order {
-			if c.id < 1000 && c.id < last {
-				t.Errorf("%d after %d", c.id, last)
+		for _, c := range chk.Grants {
+			if c.ID < 1000 && c.ID < last {
+				t.Errorf("%d after %d", c.ID, last)
 			}
-			if c.id < 1000 {
-				last = c.id
+			if c.ID < 1000 {
+				last = c.ID
 			}
 		}
-		w.wantIdle(11 * time.Second)
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
 // A master that grants an attempt removes its ticket. If the attempt is lost, the ticket comes back with its number: whoever joined
 // in between must have a higher one, although another master's clock is ahead.
-func TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.nodes[1].ClockStep(10 * time.Second)
-		far := func(d time.Duration) meddler { return func(*node.Op) fault { return fault{delay: d} } }
-		holder, first, second := w.client(redlock.WithFair(true)), w.client(redlock.WithFair(true)), w.client(redlock.WithFair(true))
-		held := acquire(t, holder.Mutex("a"))
+func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[1].ClockStep(10 * time.Second)
+		far := func(d time.Duration) locktest.Injector {
+			return func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} }
+		}
+		holder, first, second := cl.Client(redlock.WithFair(true)), cl.Client(redlock.WithFair(true)), cl.Client(redlock.WithFair(true))
+		held := locktest.Acquire(t, holder.Mutex("a"))
 		order := make(chan string, 2)
-		wait := func(name string, c *peer) {
+		wait := func(name string, c *locktest.Client) {
 			l, err := c.Mutex("a").Acquire(t.Context())
 			if err != nil {
 				t.Error(err)
@@ -336,13 +264,13 @@ func TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt(t *testing.T) {
 			order <- name
 			_ = l.Release(context.Background())
 		}
-		first.lines[2].meddle(cut)
+		first.Links[2].Inject(locktest.Disconnect)
 		go wait("first", first)
 		time.Sleep(2500 * ms) // its place is settled
-		first.lines[1].meddle(far(30 * ms))
-		second.lines[1].meddle(far(30 * ms))
-		holder.lines[1].meddle(far(90 * ms))
-		holder.lines[2].meddle(far(90 * ms))
+		first.Links[1].Inject(far(30 * ms))
+		second.Links[1].Inject(far(30 * ms))
+		holder.Links[1].Inject(far(90 * ms))
+		holder.Links[2].Inject(far(90 * ms))
 		go func() { _ = held.Release(context.Background()) }()
 		time.Sleep(15 * ms) // one master has granted the first, and the others have not answered
 		go wait("second", second)
@@ -351,4 +279,177 @@ func TestWhoJoinsWhileAnAttemptIsUndecidedIsBehindIt(t *testing.T) {
 		}
 		<-order
 	})
+}
+
+// One node at a time fails, in any way: the order of fair tickets stays.
+func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{3, 5} {
+		for _, kind := range locktest.FairKinds {
+			t.Run(fmt.Sprint(n, kind), func(t *testing.T) {
+				seed := rand.Uint64()
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = locktest.Unguarded
+					l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
+					chk := locktest.NewChecker(t, seed)
+					ctx, cancel := context.WithCancel(t.Context())
+					var clients []*locktest.Client
+					for i := range 10 {
+						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-5)*time.Hour)))
+					}
+					var wg, troubles sync.WaitGroup
+					troubles.Go(func() { injectTransientFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 1)), 6*time.Second) })
+					time.AfterFunc(4*time.Second, func() { _ = l.Release(t.Context()) })
+					for i := range 200 {
+						lk := locktest.ExclusiveKinds[kind](clients[i%10].Client)
+						wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 250*ms) })
+						time.Sleep(350 * ms)
+					}
+					wg.Wait()
+					cancel()
+					troubles.Wait()
+					chk.WantOrder(200)
+				})
+			})
+		}
+	}
+}
+
+// Messages of one node get lost and late one by one, by chance, for each client another node.
+func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		t.Run(kind, func(t *testing.T) {
+			seed := rand.Uint64()
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				var mu sync.Mutex
+				rnd := rand.New(rand.NewPCG(seed, 1))
+				chance := func(n int) int { mu.Lock(); defer mu.Unlock(); return rnd.IntN(n) }
+				chk := locktest.NewChecker(t, seed)
+				var wg sync.WaitGroup
+				for i := range 150 {
+					c := cl.Client()
+					for j, link := range c.Links {
+						link.Inject(func(*node.Op) locktest.Fault {
+							luck := chance(16)
+							switch {
+							case j == i%3 && luck < 4:
+								return locktest.Fault{DropReply: true}
+							case j == i%3 && luck < 7:
+								return locktest.Disconnect(nil)
+							}
+							return locktest.Fault{Delay: time.Duration(1+chance(20)) * ms}
+						})
+					}
+					lk := locktest.ExclusiveKinds[kind](c.Client)
+					wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 100*ms) })
+					time.Sleep(300 * ms)
+					if i%30 < 10 {
+						continue
+					}
+					time.Sleep(50 * ms)
+				}
+				wg.Wait()
+				chk.WantOrder(150)
+				cl.WantNoLeaks(11 * time.Second)
+			})
+		})
+	}
+}
+
+// Who tries never passes a fair waiter.
+func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
+	t.Parallel()
+	for _, kind := range locktest.FairKinds {
+		t.Run(kind, func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				chk := locktest.NewChecker(t, 0)
+				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
+				ctx, cancel := context.WithCancel(t.Context())
+				var wg, waiters sync.WaitGroup
+				var mu sync.Mutex
+				waiting := 40
+				for i := range 40 {
+					lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
+					waiters.Go(func() {
+						l := locktest.Acquire(t, lk)
+						mu.Lock()
+						waiting--
+						mu.Unlock()
+						chk.Granted(locktest.Grant{Lease: l, ID: i}, 0)
+						time.Sleep(5300 * time.Microsecond)
+						chk.Ended(l)
+						locktest.Release(t, l)
+					})
+					time.Sleep(ms)
+				}
+				for range 4 {
+					lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
+					wg.Go(func() {
+						for ctx.Err() == nil {
+							mu.Lock()
+							before := waiting
+							mu.Unlock()
+							if l, err := lk.TryAcquire(ctx); err == nil {
+								if before > 0 {
+									t.Errorf("a try passed %d waiters", before)
+								}
+								locktest.Release(t, l)
+							}
+							time.Sleep(ms)
+						}
+					})
+				}
+				time.Sleep(50 * ms)
+				locktest.Release(t, l)
+				waiters.Wait()
+				cancel()
+				wg.Wait()
+				chk.WantOrder(40)
+				cl.WantNoLeaks(11 * time.Second)
+			})
+		})
+	}
+}
+
+// some is a mutex or a group of one to three of the names, by chance.
+func randomLocker(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redlock.Locker {
+	names := []string{"a", "b", "c", "d"}
+	rnd.Shuffle(4, func(i, j int) { names[i], names[j] = names[j], names[i] })
+	if n := rnd.IntN(4); n > 0 {
+		return c.Group(names[:n], o...)
+	}
+	return c.Mutex(names[0], o...)
+}
+
+// adversity makes one master at a time fail, never by forgetting, each trouble followed by a pause.
+func injectTransientFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, rest time.Duration) {
+	for ctx.Err() == nil {
+		i := rnd.IntN(len(cl.Nodes))
+		n := cl.Nodes[i]
+		var heal func()
+		switch rnd.IntN(5) {
+		case 0:
+			n.Stop()
+			heal = n.Start
+		case 1:
+			n.Freeze()
+			heal = n.Thaw
+		case 2:
+			n.Delay(time.Duration(rnd.IntN(int(3 * locktest.NodeTimeout))))
+			heal = func() { n.Delay(0) }
+		default:
+			for _, c := range clients {
+				late := time.Duration(rnd.IntN(3000)) * ms
+				c.Links[i].Inject([]locktest.Injector{nil, locktest.Disconnect, locktest.DropReply, func(*node.Op) locktest.Fault { return locktest.Fault{Late: late} }}[rnd.IntN(4)])
+			}
+			heal = func() {
+				for _, c := range clients {
+					c.Links[i].Inject(nil)
+				}
+			}
+		}
+		locktest.Sleep(ctx, time.Duration(rnd.IntN(3000))*ms)
+		heal()
+		locktest.Sleep(ctx, rest)
+	}
 }

@@ -12,36 +12,37 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/testsupport/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
 // From the moment at which somebody has the lock, its guard refuses whoever had it before.
-func TestAFencedLeaseIsKnownToTheGuardBeforeItsHolderReads(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestFence_CheckedBeforeAcquireReturns(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		guard := fencing.NewMemoryGuard()
-		c := w.client(redlock.WithFence(guard))
+		c := cl.Client(redlock.WithFence(guard))
 		for what, l := range map[string]redlock.Locker{
 			"mutex": c.Mutex("mutex"), "group": c.Group([]string{"group", "another"}), "writer": c.RWMutex("writer").Writer(),
 		} {
-			late := acquire(t, l)
-			release(t, late)
-			next := acquire(t, l)
+			late := locktest.Acquire(t, l)
+			locktest.Release(t, late)
+			next := locktest.Acquire(t, l)
 			for _, name := range next.Names() {
 				if err := guard.Check(t.Context(), name, late.Token()); !errors.Is(err, fencing.ErrStale) {
 					t.Errorf("%s: the guard lets the holder before write to %q: %v", what, name, err)
 				}
-				wantErr(t, guard.Check(t.Context(), name, next.Token()), nil)
+				locktest.WantErr(t, guard.Check(t.Context(), name, next.Token()), nil)
 			}
 		}
 		err := redlock.Do(t.Context(), c.Mutex("do"), func(ctx context.Context) error {
 			lease, _ := redlock.FromContext(ctx)
 			return guard.Check(ctx, "do", lease.Token()-1)
 		})
-		wantErr(t, err, fencing.ErrStale)
+		locktest.WantErr(t, err, fencing.ErrStale)
 	})
 }
 
-func TestALeaseThatTheGuardDoesNotAcceptIsReleased(t *testing.T) {
+func TestFence_RejectedLeaseIsReleased(t *testing.T) {
 	broken := errors.New("no connection")
 	for _, tt := range []struct {
 		name  string
@@ -56,29 +57,96 @@ func TestALeaseThatTheGuardDoesNotAcceptIsReleased(t *testing.T) {
 		{"it takes longer than the lease", func(context.Context, string, fencing.Token) error { time.Sleep(2 * ttl); return nil }, context.DeadlineExceeded},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				m := w.client().Mutex("a", redlock.WithFence(tt.guard))
-				ran, err := redlock.TryDo(t.Context(), m, nothing)
-				wantErr(t, err, redlock.ErrNotFenced)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				m := cl.Client().Mutex("a", redlock.WithFence(tt.guard))
+				ran, err := redlock.TryDo(t.Context(), m, locktest.Noop)
+				locktest.WantErr(t, err, redlock.ErrNotFenced)
 				if ran || !errors.Is(err, tt.want) {
 					t.Errorf("ran: %v, error: %v", ran, err)
 				}
 				_, err = m.Acquire(t.Context())
-				wantErr(t, err, redlock.ErrNotFenced)
-				w.wantFree()
+				locktest.WantErr(t, err, redlock.ErrNotFenced)
+				cl.WantFree()
 			})
 		})
 	}
 }
 
-func TestLocksWithoutOrderRefuseAGuard(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithFence(fencing.NewMemoryGuard()))
+func TestFence_InvalidForSharedLocks(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithFence(fencing.NewMemoryGuard()))
 		for _, l := range []redlock.Locker{c.Semaphore("a", 2), c.RWMutex("a").Reader()} {
 			_, err := l.TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrInvalid)
+			locktest.WantErr(t, err, redlock.ErrInvalid)
 		}
-		release(t, acquire(t, c.Semaphore("a", 2, redlock.WithFence(nil))))
+		locktest.Release(t, locktest.Acquire(t, c.Semaphore("a", 2, redlock.WithFence(nil))))
+	})
+}
+
+func TestLead_RetriesFenceErrors(t *testing.T) {
+	t.Run("the storage is down for a second", func(t *testing.T) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			back := time.Now().Add(time.Second)
+			guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+				if time.Now().Before(back) {
+					return errors.New("connection refused")
+				}
+				return nil
+			})
+			var log strings.Builder
+			c := cl.Client(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+			locktest.WantErr(t, redlock.Lead(t.Context(), c.Mutex("a", redlock.WithFence(guard)), locktest.Noop), nil)
+			locktest.WantErr(t, c.Close(), nil)
+			if n := strings.Count(log.String(), "connection refused"); n != 1 {
+				t.Errorf("the outage was logged %d times, want once", n)
+			}
+		})
+	})
+	t.Run("WithWait ends while the guard is asked", func(t *testing.T) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, cl.Client().Mutex("a"))
+			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
+			locktest.WantErr(t, redlock.Lead(t.Context(), cl.Client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), locktest.Noop), nil)
+		})
+	})
+}
+
+func TestClose_CancelsFenceCheck(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, done := cl.Client(), make(chan error)
+		go func() { done <- redlock.Do(t.Context(), c.Mutex("a", slowFence(3*time.Second)), locktest.Noop) }()
+		synctest.Wait()
+		closed := c.Close()
+		locktest.WantElapsed(t, 0, func() { locktest.WantErr(t, <-done, redlock.ErrClosed) })
+		locktest.WantErr(t, closed, nil)
+		cl.WantFree()
+	})
+}
+
+func TestFence_SlowCheckExtendsInTime(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.WantErr(t, redlock.Do(t.Context(), cl.Client().Mutex("a", slowFence(8500*ms)), func(context.Context) error {
+			time.Sleep(ttl)
+			return nil
+		}), nil)
+		l := locktest.Acquire(t, cl.Client().Mutex("b", slowFence(locktest.Validity(ttl)-10*ms), redlock.WithAutoExtend(true)))
+		time.Sleep(ttl)
+		locktest.Release(t, l)
+	})
+}
+
+func TestClose_ReleasesDespiteHungFence(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		hung := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+			time.Sleep(ttl / 2)
+			return nil
+		})
+		c, done := cl.Client(redlock.WithFence(hung)), make(chan error)
+		go func() { done <- redlock.Do(t.Context(), c.Mutex("a"), locktest.Noop) }()
+		synctest.Wait()
+		locktest.WantErr(t, c.Close(), nil)
+		locktest.WantErr(t, <-done, redlock.ErrClosed)
+		cl.WantFree()
 	})
 }
 
@@ -92,71 +160,4 @@ func slowFence(d time.Duration) redlock.Option {
 			return ctx.Err()
 		}
 	}))
-}
-
-func TestLead_RetriesFenceErrors(t *testing.T) {
-	t.Run("the storage is down for a second", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			back := time.Now().Add(time.Second)
-			guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
-				if time.Now().Before(back) {
-					return errors.New("connection refused")
-				}
-				return nil
-			})
-			var log strings.Builder
-			c := w.client(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-			wantErr(t, redlock.Lead(t.Context(), c.Mutex("a", redlock.WithFence(guard)), nothing), nil)
-			wantErr(t, c.Close(), nil)
-			if n := strings.Count(log.String(), "connection refused"); n != 1 {
-				t.Errorf("the outage was logged %d times, want once", n)
-			}
-		})
-	})
-	t.Run("WithWait ends while the guard is asked", func(t *testing.T) {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			l := acquire(t, w.client().Mutex("a"))
-			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
-			wantErr(t, redlock.Lead(t.Context(), w.client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), nothing), nil)
-		})
-	})
-}
-
-func TestClose_CancelsFenceCheck(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c, done := w.client(), make(chan error)
-		go func() { done <- redlock.Do(t.Context(), c.Mutex("a", slowFence(3*time.Second)), nothing) }()
-		synctest.Wait()
-		closed := c.Close()
-		wantTook(t, 0, func() { wantErr(t, <-done, redlock.ErrClosed) })
-		wantErr(t, closed, nil)
-		w.wantFree()
-	})
-}
-
-func TestFence_SlowCheckExtendsInTime(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		wantErr(t, redlock.Do(t.Context(), w.client().Mutex("a", slowFence(8500*ms)), func(context.Context) error {
-			time.Sleep(ttl)
-			return nil
-		}), nil)
-		l := acquire(t, w.client().Mutex("b", slowFence(valid(ttl)-10*ms), redlock.WithAutoExtend(true)))
-		time.Sleep(ttl)
-		release(t, l)
-	})
-}
-
-func TestClose_ReleasesDespiteHungFence(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hung := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
-			time.Sleep(ttl / 2)
-			return nil
-		})
-		c, done := w.client(redlock.WithFence(hung)), make(chan error)
-		go func() { done <- redlock.Do(t.Context(), c.Mutex("a"), nothing) }()
-		synctest.Wait()
-		wantErr(t, c.Close(), nil)
-		wantErr(t, <-done, redlock.ErrClosed)
-		w.wantFree()
-	})
 }

@@ -12,98 +12,99 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestAGroupOfAClientThatIsZero(t *testing.T) {
+func TestGroup_ZeroClient(t *testing.T) {
 	_, err := new(redlock.Client).Group(nil).TryAcquire(t.Context())
-	wantErr(t, err, redlock.ErrInvalid)
+	locktest.WantErr(t, err, redlock.ErrInvalid)
 }
 
-func TestAGroupHoldsAllItsNames(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Group([]string{"b", "a", "c", "a"}))
+func TestGroup_LocksAllNames(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Group([]string{"b", "a", "c", "a"}))
 		if l.Name() != "a,b,c" || !slices.Equal(l.Names(), []string{"a", "b", "c"}) {
 			t.Errorf("name %q, names %q", l.Name(), l.Names())
 		}
-		w.wantLocks(9)
-		wantHeld(t, l, valid(ttl))
-		other := w.client()
+		cl.WantLocks(9)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
+		other := cl.Client()
 		for _, name := range l.Names() {
 			_, err := other.Mutex(name).TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		}
 		time.Sleep(ttl / 2)
-		wantErr(t, l.Extend(t.Context(), 2*ttl), nil)
-		wantErr(t, l.Verify(t.Context()), nil)
-		for _, n := range w.nodes {
+		locktest.WantErr(t, l.Extend(t.Context(), 2*ttl), nil)
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
+		for _, n := range cl.Nodes {
 			for _, name := range l.Names() {
-				if d := left(t, n, name); d != 2*ttl {
+				if d := locktest.LockTTL(t, n, name); d != 2*ttl {
 					t.Errorf("%s: %q lives for %v", n, name, d)
 				}
 			}
 		}
-		release(t, l)
-		w.wantFree()
-		if litter := w.litter(); len(litter) > 0 {
-			t.Errorf("left behind: %q", litter)
+		locktest.Release(t, l)
+		cl.WantFree()
+		if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+			t.Errorf("left behind: %q", leaked)
 		}
 	})
 }
 
-func TestAGroupCostsAsMuchAsAMutex(t *testing.T) {
-	bubble(t, 3, func(_ *testing.T, w *world) {
-		c := w.client()
-		release(w.t, acquire(w.t, c.Mutex("a"))) // the first time, the nodes are checked
-		before := c.lines[0].calls()
-		release(w.t, acquire(w.t, c.Group([]string{"a", "b", "c"})))
-		if n := c.lines[0].calls() - before; n != 2 {
-			w.t.Errorf("%d calls to a node for a group, want 2", n)
+func TestGroup_CostsSameAsMutex(t *testing.T) {
+	locktest.Run(t, 3, func(_ *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Mutex("a"))) // the first time, the nodes are checked
+		before := c.Links[0].Calls()
+		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Group([]string{"a", "b", "c"})))
+		if n := c.Links[0].Calls() - before; n != 2 {
+			cl.T.Errorf("%d calls to a node for a group, want 2", n)
 		}
 	})
 }
 
-func TestAGroupIsAllOrNothing(t *testing.T) {
+func TestGroup_AllOrNothing(t *testing.T) {
 	for _, held := range []string{"a", "b", "c"} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c, other := w.client(), w.client()
-			l := acquire(t, other.Mutex(held))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c, other := cl.Client(), cl.Client()
+			l := locktest.Acquire(t, other.Mutex(held))
 			_, err := c.Group([]string{"a", "b", "c"}).TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 			e := &redlock.Error{}
 			if !errors.As(err, &e) || e.Votes[0].Name != held || !strings.Contains(err.Error(), fmt.Sprintf("%q is held by ", held)) {
 				t.Errorf("the error does not name %q: %v", held, err)
 			}
-			w.wantLocks(3)
-			wantErr(t, l.Verify(t.Context()), nil)
-			release(t, l)
-			acquire(t, c.Group([]string{"a", "b", "c"}))
+			cl.WantLocks(3)
+			locktest.WantErr(t, l.Verify(t.Context()), nil)
+			locktest.Release(t, l)
+			locktest.Acquire(t, c.Group([]string{"a", "b", "c"}))
 		})
 	}
 }
 
-func TestGroupsThatOverlapExcludeEachOther(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Group([]string{"a", "b"}))
-		c := w.client()
+func TestGroup_OverlappingAreExclusive(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
+		c := cl.Client()
 		_, err := c.Group([]string{"b", "c"}).TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired)
-		acquire(t, c.Group([]string{"c", "d"}))
-		release(t, l)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		locktest.Acquire(t, c.Group([]string{"c", "d"}))
+		locktest.Release(t, l)
 	})
 }
 
 // Whoever locks overlapping groups cannot deadlock, in whatever order they name the members.
-func TestGroupsInOppositeOrderDoNotDeadlock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		names := []string{"a", "b", "c", "d"}
 		inside := map[string]int{}
 		var mu sync.Mutex
 		var wg sync.WaitGroup
 		for i := range 8 {
-			c, rng := w.client(), rand.New(rand.NewPCG(1, uint64(i)))
+			c, rng := cl.Client(), rand.New(rand.NewPCG(1, uint64(i)))
 			wg.Go(func() {
 				for range 20 {
 					order := rng.Perm(len(names))
@@ -132,27 +133,27 @@ func TestGroupsInOppositeOrderDoNotDeadlock(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
 // The counters of the members are apart: the token is above all of them, also on the next lease of each alone.
-func TestAGroupsTokenIsAboveThoseOfItsMembers(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestGroup_TokenExceedsMembers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		last := map[string]int64{}
 		rng := rand.New(rand.NewPCG(7, 7))
 		for range 200 {
 			var l *redlock.Lease
 			switch rng.IntN(4) {
 			case 0:
-				l = acquire(t, c.Mutex("a"))
+				l = locktest.Acquire(t, c.Mutex("a"))
 			case 1:
-				l = acquire(t, c.Mutex("b"))
+				l = locktest.Acquire(t, c.Mutex("b"))
 			case 2:
-				l = acquire(t, c.Group([]string{"a", "b"}))
+				l = locktest.Acquire(t, c.Group([]string{"a", "b"}))
 			default:
-				l = acquire(t, c.Group([]string{"b", "c"}))
+				l = locktest.Acquire(t, c.Group([]string{"b", "c"}))
 			}
 			for _, name := range l.Names() {
 				if int64(l.Token()) <= last[name] {
@@ -160,50 +161,50 @@ func TestAGroupsTokenIsAboveThoseOfItsMembers(t *testing.T) {
 				}
 				last[name] = int64(l.Token())
 			}
-			release(t, l)
+			locktest.Release(t, l)
 		}
 	})
 }
 
-func TestAGroupThatLosesOneMemberIsLostAndNamesIt(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Group([]string{"a", "b", "c"}, redlock.WithAutoExtend(true)))
-		for _, n := range w.majority() {
-			dropName(t, n, l, "b")
+func TestGroup_LossNamesMember(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b", "c"}, redlock.WithAutoExtend(true)))
+		for _, n := range cl.Majority() {
+			locktest.DeleteMember(t, n, l, "b")
 		}
 		<-l.Context().Done()
-		wantOver(t, l, redlock.ErrLeaseLost)
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		if cause := context.Cause(l.Context()).Error(); !strings.Contains(cause, `"b"`) || strings.Contains(cause, `"a"`) {
 			t.Errorf("the cause does not name the member: %v", cause)
 		}
-		time.Sleep(limit)
-		w.wantFree() // of what was not lost, nothing is kept
+		time.Sleep(locktest.NodeTimeout)
+		cl.WantFree() // of what was not lost, nothing is kept
 	})
 }
 
-func TestAGroupIsRepairedAsAWhole(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Group([]string{"a", "b"}))
-		dropName(t, w.nodes[0], l, "b")
-		wipe(w.nodes[1:2])
-		wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost) // two of three nodes do not hold all
-		w.wantFree()
+func TestGroup_RepairedAsWhole(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
+		locktest.DeleteMember(t, cl.Nodes[0], l, "b")
+		locktest.Wipe(cl.Nodes[1:2])
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost) // two of three nodes do not hold all
+		cl.WantFree()
 	})
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Group([]string{"a", "b"}))
-		dropName(t, w.nodes[0], l, "b")
-		wantErr(t, l.Extend(t.Context(), ttl), nil)
-		w.wantLocks(6)
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
+		locktest.DeleteMember(t, cl.Nodes[0], l, "b")
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		cl.WantLocks(6)
 	})
 }
 
-func TestBadGroupsAreRefusedByTheFirstCall(t *testing.T) {
+func TestGroup_InvalidNames(t *testing.T) {
 	many := make([]string, redlock.MaxNames+1)
 	for i := range many {
 		many[i] = fmt.Sprint(i)
 	}
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		for _, tt := range []struct {
 			names []string
 			want  string
@@ -215,36 +216,36 @@ func TestBadGroupsAreRefusedByTheFirstCall(t *testing.T) {
 		} {
 			for _, f := range []func(context.Context) (*redlock.Lease, error){c.Group(tt.names).Acquire, c.Group(tt.names).TryAcquire} {
 				_, err := f(t.Context())
-				wantErr(t, err, redlock.ErrInvalid)
+				locktest.WantErr(t, err, redlock.ErrInvalid)
 				if !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("%v, want %q", err, tt.want)
 				}
 			}
 		}
-		release(t, acquire(t, c.Group(many[1:])))
+		locktest.Release(t, locktest.Acquire(t, c.Group(many[1:])))
 		names := []string{"b", "a"}
 		g := c.Group(names)
 		names[0] = "z"
-		if l := acquire(t, g); l.Name() != "a,b" {
+		if l := locktest.Acquire(t, g); l.Name() != "a,b" {
 			t.Errorf("the handle changed with the caller's slice: %q", l.Name())
 		}
-		l := acquire(t, c.Mutex("a,b")) // no group
+		l := locktest.Acquire(t, c.Mutex("a,b")) // no group
 		if len(l.Names()) != 1 {
 			t.Errorf("a name with a comma became %q", l.Names())
 		}
 	})
 }
 
-func TestAGroupWorksWithoutAMinority(t *testing.T) {
-	for name, fail := range faults {
+func TestGroup_ToleratesMinorityFailure(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 5, func(t *testing.T, w *world) {
-				for _, n := range w.minority() {
+			locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+				for _, n := range cl.Minority() {
 					fail(n)
 				}
-				l := acquire(t, w.client().Group([]string{"a", "b"}))
-				wantErr(t, l.Extend(t.Context(), ttl), nil)
-				release(t, l)
+				l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+				locktest.Release(t, l)
 			})
 		})
 	}
@@ -252,15 +253,15 @@ func TestAGroupWorksWithoutAMinority(t *testing.T) {
 
 // A waiter is called when an attempt is withdrawn by which it was refused. A group that waits for another of its names changes
 // nothing about that.
-func TestAGroupThatWaitsHidesNobodyFromOtherWaiters(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.client().Mutex("a", redlock.WithTTL(time.Minute)))
+func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Minute)))
 		const attempt = "00000000-0000-0000-0000-000000000001"
-		for _, n := range w.nodes {
-			take(t, n, "z", attempt, time.Minute)
+		for _, n := range cl.Nodes {
+			locktest.SetLock(t, n, "z", attempt, time.Minute)
 		}
 		got := make(chan time.Time)
-		waiter, group := w.client(), w.client()
+		waiter, group := cl.Client(), cl.Client()
 		go func() {
 			_, err := waiter.Mutex("z").Acquire(t.Context())
 			if err != nil {
@@ -273,12 +274,41 @@ func TestAGroupThatWaitsHidesNobodyFromOtherWaiters(t *testing.T) {
 		defer cancel()
 		go func() { _, _ = group.Group([]string{"a", "z"}).Acquire(ctx) }()
 		time.Sleep(10 * ms)
-		free, heard := time.Now(), waiter.lines[0].heard.Load()
-		for _, n := range w.nodes {
-			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "z")}, Holder: attempt, Rollback: true})
+		free, heard := time.Now(), waiter.Links[0].Messages.Load()
+		for _, n := range cl.Nodes {
+			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{locktest.Keys(t, "z")}, Holder: attempt, Rollback: true})
 		}
-		if d := (<-got).Sub(free); d > 50*ms || waiter.lines[0].heard.Load() == heard { // it may have polled by chance
+		if d := (<-got).Sub(free); d > 50*ms || waiter.Links[0].Messages.Load() == heard { // it may have polled by chance
 			t.Errorf("the lock was free for %v, and nobody woke its waiter", d)
 		}
 	})
+}
+
+func TestGroup_OverlappingMakeProgress(t *testing.T) {
+	t.Parallel()
+	for _, fair := range []bool{true, false} {
+		t.Run(fmt.Sprint(fair), func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				x := newGroupChecker(t, 0, "a", "b", "c")
+				for i, n := range cl.Nodes {
+					n.Delay(time.Duration(i+1) * ms)
+				}
+				start := time.Now()
+				var wg sync.WaitGroup
+				for i, names := range [][]string{{"a", "b"}, {"b", "a"}, {"b", "c"}, {"c", "a"}} {
+					g := cl.Client().Group(names, redlock.WithFair(fair))
+					wg.Go(func() {
+						for range 50 {
+							x.use(t.Context(), g, i, ms)
+						}
+					})
+				}
+				wg.Wait()
+				if d := time.Since(start); d > 6*time.Second {
+					t.Errorf("200 holds of 1 ms took %v", d)
+				}
+				cl.WantNoLeaks(11 * time.Second)
+			})
+		})
+	}
 }

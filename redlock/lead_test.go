@@ -3,19 +3,22 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
 // What a function returns while it leads may be about other locks: Lead takes none of it for a loss of its own.
-func TestLeadReturnsWhatItsFunctionReturnsWhileItLeads(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
+func TestLead_ReturnsFunctionResult(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
 		for _, want := range []error{nil, errBody, redlock.ErrLeaseLost, redlock.ErrWaitExpired} {
 			runs := 0
 			err := redlock.Lead(t.Context(), m, func(context.Context) error {
@@ -29,31 +32,31 @@ func TestLeadReturnsWhatItsFunctionReturnsWhileItLeads(t *testing.T) {
 			if err != want { //nolint:errorlint // unchanged
 				t.Errorf("Lead returned %v, the function %v", err, want)
 			}
-			w.wantFree()
+			cl.WantFree()
 		}
 	})
 }
 
-func TestLeadStandsAgainWhenTheLockIsLost(t *testing.T) {
+func TestLead_CampaignsAfterLoss(t *testing.T) {
 	tests := map[string]struct {
 		opts []redlock.Option
-		lose func(w *world)
+		lose func(cl *locktest.Cluster)
 	}{
-		"majority wiped": {nil, func(w *world) { wipe(w.majority()) }},
-		"outage": {nil, func(w *world) {
-			w.nodes[0].Stop()
-			w.nodes[1].Freeze()
-			time.AfterFunc(2*time.Minute, func() { w.nodes[0].Start(); w.nodes[1].Thaw() })
+		"majority wiped": {nil, func(cl *locktest.Cluster) { locktest.Wipe(cl.Majority()) }},
+		"outage": {nil, func(cl *locktest.Cluster) {
+			cl.Nodes[0].Stop()
+			cl.Nodes[1].Freeze()
+			time.AfterFunc(2*time.Minute, func() { cl.Nodes[0].Start(); cl.Nodes[1].Thaw() })
 		}},
-		"max hold":     {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*world) {}},
-		"no extension": {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*world) {}},
+		"max hold":     {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*locktest.Cluster) {}},
+		"no extension": {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*locktest.Cluster) {}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				w.guard = unguarded
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.Unguarded
 				runs, running := 0, false
-				err := redlock.Lead(t.Context(), w.client().Mutex("a", test.opts...), func(ctx context.Context) error {
+				err := redlock.Lead(t.Context(), cl.Client().Mutex("a", test.opts...), func(ctx context.Context) error {
 					if running {
 						t.Error("it runs twice at a time")
 					}
@@ -63,36 +66,36 @@ func TestLeadStandsAgainWhenTheLockIsLost(t *testing.T) {
 					if runs == 4 {
 						return errBody
 					}
-					test.lose(w)
+					test.lose(cl)
 					<-ctx.Done()
-					wantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
+					locktest.WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
 					time.Sleep(time.Minute) // it takes its time to end
 					return errors.New("what comes of a loss")
 				})
-				wantErr(t, err, errBody, redlock.ErrLeaseLost)
+				locktest.WantErr(t, err, errBody, redlock.ErrLeaseLost)
 				if runs != 4 {
 					t.Errorf("it led %d times", runs)
 				}
-				w.wantFree()
+				cl.WantFree()
 			})
 		})
 	}
 }
 
 // The function notices by other means that somebody else leads, before its lease does.
-func TestLeadStandsAgainWhenTheReleaseTellsOfTheLoss(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.guard = unguarded
+func TestLead_CampaignsAfterLossOnRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
 		runs := 0
-		err := redlock.Lead(t.Context(), w.client().Mutex("a"), func(context.Context) error {
+		err := redlock.Lead(t.Context(), cl.Client().Mutex("a"), func(context.Context) error {
 			runs++
 			if runs == 1 {
-				wipe(w.majority())
+				locktest.Wipe(cl.Majority())
 				return fencing.ErrStale
 			}
 			return nil
 		})
-		wantErr(t, err, nil)
+		locktest.WantErr(t, err, nil)
 		if runs != 2 {
 			t.Errorf("it led %d times", runs)
 		}
@@ -101,41 +104,41 @@ func TestLeadStandsAgainWhenTheReleaseTellsOfTheLoss(t *testing.T) {
 
 // Limits of the locker end a wait, and not the candidacy. There are pauses in between, which grow in an outage only: a lock that
 // is free must not wait for its next leader.
-func TestLeadStandsAgainWhenTheLockersOwnLimitEndsTheWait(t *testing.T) {
+func TestLead_CampaignsAfterWaitLimit(t *testing.T) {
 	limits := map[string]redlock.Option{
 		"wait":     redlock.WithWait(50 * ms),
 		"attempts": redlock.WithRetry(redlock.RetryPolicy{Attempts: 1}),
 	}
 	tests := map[string]struct {
-		begin       func(t *testing.T, w *world) (end func())
+		begin       func(t *testing.T, cl *locktest.Cluster) (end func())
 		least, most int           // attempts in a minute
 		soon        time.Duration // it leads, once it can
 	}{
-		"held": {func(t *testing.T, w *world) func() {
-			held := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
-			return func() { release(t, held) }
+		"held": {func(t *testing.T, cl *locktest.Cluster) func() {
+			held := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+			return func() { locktest.Release(t, held) }
 		}, 150, 1000, 400 * ms},
-		"outage": {func(_ *testing.T, w *world) func() {
-			w.nodes[0].Stop()
-			w.nodes[1].Stop()
-			return func() { w.nodes[0].Start(); w.nodes[1].Start() }
+		"outage": {func(_ *testing.T, cl *locktest.Cluster) func() {
+			cl.Nodes[0].Stop()
+			cl.Nodes[1].Stop()
+			return func() { cl.Nodes[0].Start(); cl.Nodes[1].Start() }
 		}, 10, 40, 6 * time.Second},
 	}
 	for limit, opt := range limits {
 		for name, test := range tests {
 			t.Run(limit+" "+name, func(t *testing.T) {
-				bubble(t, 3, func(t *testing.T, w *world) {
-					w.guard = unguarded
-					c := w.client()
-					end := test.begin(t, w)
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = locktest.Unguarded
+					c := cl.Client()
+					end := test.begin(t, cl)
 					time.AfterFunc(time.Minute, func() {
-						if n := len(c.lines[2].sent(node.Acquire)); n < test.least || n > test.most {
+						if n := len(c.Links[2].Sent(node.Acquire)); n < test.least || n > test.most {
 							t.Errorf("%d attempts in a minute, want %d to %d", n, test.least, test.most)
 						}
 						end()
 					})
-					d := took(func() {
-						wantErr(t, redlock.Lead(t.Context(), c.Mutex("a", opt), nothing), nil)
+					d := locktest.Elapsed(func() {
+						locktest.WantErr(t, redlock.Lead(t.Context(), c.Mutex("a", opt), locktest.Noop), nil)
 					})
 					if d < time.Minute || d > time.Minute+test.soon {
 						t.Errorf("it leads after %v", d)
@@ -146,26 +149,28 @@ func TestLeadStandsAgainWhenTheLockersOwnLimitEndsTheWait(t *testing.T) {
 	}
 }
 
-func TestLeadEndsWithItsContext(t *testing.T) {
-	held := func(t *testing.T, w *world) { acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true))) }
+func TestLead_HonorsContext(t *testing.T) {
+	held := func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+	}
 	tests := map[string]struct {
-		prepare func(t *testing.T, w *world)
+		prepare func(t *testing.T, cl *locktest.Cluster)
 		opt     redlock.Option
 		want    error
 	}{
-		"leading": {func(*testing.T, *world) {}, nil, errBody},
+		"leading": {func(*testing.T, *locktest.Cluster) {}, nil, errBody},
 		"waiting": {held, nil, context.Canceled},
 		"pausing": {held, redlock.WithRetry(redlock.RetryPolicy{Attempts: 1}), context.Canceled},
-		"losing":  {func(*testing.T, *world) {}, redlock.WithMaxHold(time.Minute), context.Canceled},
+		"losing":  {func(*testing.T, *locktest.Cluster) {}, redlock.WithMaxHold(time.Minute), context.Canceled},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				test.prepare(t, w)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				test.prepare(t, cl)
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(time.Minute, cancel)
-				wantTook(t, time.Minute, func() {
-					wantErr(t, redlock.Lead(ctx, w.client().Mutex("a", test.opt), func(ctx context.Context) error {
+				locktest.WantElapsed(t, time.Minute, func() {
+					locktest.WantErr(t, redlock.Lead(ctx, cl.Client().Mutex("a", test.opt), func(ctx context.Context) error {
 						<-ctx.Done()
 						return errBody
 					}), test.want)
@@ -176,61 +181,56 @@ func TestLeadEndsWithItsContext(t *testing.T) {
 }
 
 // The context may have ended because another lock was lost: that is no loss after which Lead could stand again.
-func TestLeadEndsWithTheLeaseItRunsUnder(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.client().Mutex("inner", redlock.WithAutoExtend(true)))
-		c := w.client()
-		wantTook(t, time.Minute, func() {
+func TestLead_EndsWithOuterLease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client().Mutex("inner", redlock.WithAutoExtend(true)))
+		c := cl.Client()
+		locktest.WantElapsed(t, time.Minute, func() {
 			_ = redlock.Do(t.Context(), c.Mutex("outer", redlock.WithMaxHold(time.Minute)), func(ctx context.Context) error {
-				err := redlock.Lead(ctx, c.Mutex("inner"), nothing)
-				wantErr(t, err, context.Canceled)
-				wantErr(t, err, redlock.ErrLeaseLost)
+				err := redlock.Lead(ctx, c.Mutex("inner"), locktest.Noop)
+				locktest.WantErr(t, err, context.Canceled)
+				locktest.WantErr(t, err, redlock.ErrLeaseLost)
 				return err
 			})
 		})
 	})
 }
 
-func TestLeadReturnsErrorsThatNoRetryCanHelp(t *testing.T) {
+func TestLead_ReturnsPermanentErrors(t *testing.T) {
 	tests := map[string]struct {
 		name string
 		opt  redlock.Option
 		want error
-		harm func(c *peer)
+		harm func(c *locktest.Client)
 	}{
-		"invalid":        {"", nil, redlock.ErrInvalid, func(*peer) {}},
-		"closed":         {"a", nil, redlock.ErrClosed, func(c *peer) { _ = c.Close() }},
-		"wrong password": {"a", redlock.WithWait(time.Hour), redlock.ErrNoQuorum, func(c *peer) { c.meddle(answer(node.Failed(errLost, true))) }},
-		"refused token":  {"a", redlock.WithFence(refusal{}), redlock.ErrNotFenced, func(*peer) {}},
-		"its own lock":   {"outer", nil, redlock.ErrWouldDeadlock, func(*peer) {}},
+		"invalid":        {"", nil, redlock.ErrInvalid, func(*locktest.Client) {}},
+		"closed":         {"a", nil, redlock.ErrClosed, func(c *locktest.Client) { _ = c.Close() }},
+		"wrong password": {"a", redlock.WithWait(time.Hour), redlock.ErrNoQuorum, func(c *locktest.Client) { c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true))) }},
+		"refused token":  {"a", redlock.WithFence(rejectingGuard{}), redlock.ErrNotFenced, func(*locktest.Client) {}},
+		"its own lock":   {"outer", nil, redlock.ErrWouldDeadlock, func(*locktest.Client) {}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				err := redlock.Do(t.Context(), w.client().Mutex("outer"), func(ctx context.Context) error {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				err := redlock.Do(t.Context(), cl.Client().Mutex("outer"), func(ctx context.Context) error {
 					test.harm(c)
 					return redlock.Lead(ctx, c.Mutex(test.name, test.opt), func(context.Context) error {
 						t.Error("it leads")
 						return nil
 					})
 				})
-				wantErr(t, err, test.want)
+				locktest.WantErr(t, err, test.want)
 			})
 		})
 	}
 }
 
-// refusal is a guard that refuses everybody.
-type refusal struct{}
-
-func (refusal) Check(context.Context, string, fencing.Token) error { return fencing.ErrStale }
-
-func TestClosingTheClientEndsLead(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		leader, next := w.client(), w.client()
+func TestLead_EndsOnClose(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		leader, next := cl.Client(), cl.Client()
 		ended := make(chan error, 2)
-		for _, c := range []*peer{leader, next} {
+		for _, c := range []*locktest.Client{leader, next} {
 			go func() {
 				ended <- redlock.Lead(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
 					<-ctx.Done()
@@ -239,36 +239,92 @@ func TestClosingTheClientEndsLead(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		for _, c := range []*peer{next, leader} {
-			wantErr(t, c.Close(), nil)
-			wantErr(t, <-ended, redlock.ErrClosed)
+		for _, c := range []*locktest.Client{next, leader} {
+			locktest.WantErr(t, c.Close(), nil)
+			locktest.WantErr(t, <-ended, redlock.ErrClosed)
 		}
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestLeadReleasesWhenItsFunctionPanics(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestLead_ReleasesOnPanic(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		defer func() {
 			if r := recover(); r != "value" {
 				t.Errorf("recovered %v", r)
 			}
-			w.wantFree()
+			cl.WantFree()
 		}()
-		_ = redlock.Lead(t.Context(), w.client().Mutex("a"), func(context.Context) error { panic("value") })
+		_ = redlock.Lead(t.Context(), cl.Client().Mutex("a"), func(context.Context) error { panic("value") })
 	})
 }
 
 func TestLead_RetriesUnknownErrors(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		back := time.Now().Add(time.Minute)
-		locker := hookedLocker{w.client().Mutex("a"), func(l *redlock.Lease) error {
+		locker := hookedLocker{cl.Client().Mutex("a"), func(l *redlock.Lease) error {
 			if time.Now().After(back) {
 				return nil
 			}
-			release(t, l)
-			return errLost
+			locktest.Release(t, l)
+			return locktest.ErrReplyLost
 		}}
-		wantErr(t, redlock.Lead(t.Context(), locker, nothing), nil)
+		locktest.WantErr(t, redlock.Lead(t.Context(), locker, locktest.Noop), nil)
 	})
 }
+
+// A leader that is cut off from most masters has stopped before the next one begins, and leads again when that one goes.
+func TestLead_FailsOverOnPartition(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	urls := redistest.URLs(servers)
+	var ways []*redistest.SlowProxy
+	for i, s := range servers[:2] {
+		ways = append(ways, redistest.NewSlowProxy(t, s.Addr))
+		urls[i] = "redis://" + ways[i].Addr
+	}
+	soon := []redlock.ClientOption{redlock.WithTTL(time.Second), redlock.WithNodeTimeout(300 * time.Millisecond)}
+	first, second := locktest.OpenURLs(t, urls, soon...), locktest.Open(t, servers, soon...)
+
+	var last atomic.Pointer[redlock.Lease]
+	stand := func(c *redlock.Client) (leads func() bool, stop func()) {
+		ctx, cancel := context.WithCancel(t.Context())
+		var leading atomic.Bool
+		ended := make(chan error, 1)
+		go func() {
+			ended <- redlock.Lead(ctx, c.Mutex("x"), func(ctx context.Context) error {
+				lease, _ := redlock.FromContext(ctx)
+				if before := last.Swap(lease); before != nil && before.Validity() > 0 && lease.Validity() > 0 {
+					t.Error("two lead")
+				}
+				leading.Store(true)
+				defer leading.Store(false)
+				<-ctx.Done()
+				return ctx.Err()
+			})
+		}()
+		return leading.Load, func() {
+			cancel()
+			locktest.WantErr(t, <-ended, context.Canceled)
+		}
+	}
+	firstLeads, stopFirst := stand(first)
+	redistest.Eventually(t, "the first leads", firstLeads)
+	secondLeads, stopSecond := stand(second)
+	for _, way := range ways {
+		way.Set(2 * time.Second)
+	}
+	redistest.Eventually(t, "the second leads", secondLeads)
+	for _, way := range ways {
+		way.Set(0)
+	}
+	stopSecond()
+	redistest.Eventually(t, "the first leads again", firstLeads)
+	stopFirst()
+	locktest.AwaitNoLocks(t, servers)
+}
+
+// refusal is a guard that refuses everybody.
+type rejectingGuard struct{}
+
+func (rejectingGuard) Check(context.Context, string, fencing.Token) error { return fencing.ErrStale }

@@ -2,32 +2,34 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
 // Each client is nearest to another master, so all masters see the callers in a different order.
 func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
-	for name, lock := range map[string]func(c *peer) redlock.Locker{
-		"reader":    func(c *peer) redlock.Locker { return c.RWMutex("a").Reader() },
-		"semaphore": func(c *peer) redlock.Locker { return c.Semaphore("a", 1000) },
+	for name, lock := range map[string]func(c *locktest.Client) redlock.Locker{
+		"reader":    func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Reader() },
+		"semaphore": func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1000) },
 	} {
 		for _, masters := range []int{3, 5} {
 			t.Run(fmt.Sprint(name, masters), func(t *testing.T) {
-				bubble(t, masters, func(t *testing.T, w *world) {
+				locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
 					const callers = 100
-					clients := make([]*peer, masters)
+					clients := make([]*locktest.Client, masters)
 					for i := range clients {
-						clients[i] = w.client()
-						clients[i].meddle(latency(20 * ms))
-						clients[i].lines[i].meddle(nil)
+						clients[i] = cl.Client()
+						clients[i].Inject(locktest.Latency(20 * ms))
+						clients[i].Links[i].Inject(nil)
 					}
 					var tokens sync.Map
 					var tries sync.WaitGroup
@@ -43,7 +45,7 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 					tries.Wait()
 					raises := 0
 					for _, c := range clients {
-						raises += len(c.sent(node.Raise))
+						raises += len(c.Sent(node.Raise))
 					}
 					if raises > callers*5/4 {
 						t.Errorf("%d raises for %d leases", raises, callers)
@@ -54,109 +56,112 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 	}
 }
 
-func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
-	for name, lock := range map[string]func(c *peer) redlock.Locker{
-		"fair group": func(c *peer) redlock.Locker { return c.Group([]string{"a", "b"}, redlock.WithFair(true)) },
-		"semaphore":  func(c *peer) redlock.Locker { return c.Semaphore("a", 1) },
-		"writer":     func(c *peer) redlock.Locker { return c.RWMutex("a").Writer() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				const waiters = 100
-				crowded, late := w.client(), w.client()
-				held := acquire(t, lock(late))
-				served := make(chan int, waiters+1)
-				for i, c := range append(slices.Repeat([]*peer{crowded}, waiters), late) {
-					go func() {
-						_ = redlock.Do(t.Context(), lock(c), func(context.Context) error { served <- i; return nil })
-					}()
-					time.Sleep(ms)
+// More callers at once than the nodes can serve within the node timeout: they wait for each other, and a lease that is held
+// meanwhile goes on.
+func TestLoad_BurstFailsNoCaller(t *testing.T) {
+	const callers = 2000
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithTTL(time.Second))
+		held := locktest.Acquire(t, c.Mutex("held", redlock.WithAutoExtend(true)))
+		c.Throttle(200 * time.Microsecond)
+		var wg sync.WaitGroup
+		errs := make([]error, callers)
+		for i := range callers {
+			wg.Go(func() {
+				errs[i] = redlock.Do(t.Context(), c.Mutex(fmt.Sprint(i)), locktest.Noop)
+			})
+		}
+		d := locktest.Elapsed(wg.Wait)
+		if err := errors.Join(errs...); err != nil {
+			t.Errorf("of %d callers some failed: %.500v", callers, err)
+		}
+		if d < 5*locktest.NodeTimeout {
+			t.Errorf("it took %v: no burst", d)
+		}
+		locktest.Release(t, held)
+		time.Sleep(locktest.NodeTimeout)
+		cl.WantFree()
+	})
+}
+
+func TestLoad_QueuedCallerHonorsContext(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Throttle(time.Millisecond)
+		var wg sync.WaitGroup
+		for i := range 2000 {
+			wg.Go(func() { _, _ = c.Mutex(fmt.Sprint(i)).TryAcquire(t.Context()) })
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/10)
+		defer cancel()
+		locktest.WantElapsed(t, locktest.NodeTimeout/10, func() {
+			_, err := c.Mutex("late").TryAcquire(ctx)
+			locktest.WantErr(t, err, context.DeadlineExceeded)
+		})
+		wg.Wait()
+	})
+}
+
+// Round trips take a while, and many leases are due: their extensions travel together.
+func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
+	const leases = 150
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true))
+		held := make([]*redlock.Lease, leases)
+		for i := range held {
+			held[i] = locktest.Acquire(t, c.Mutex(fmt.Sprint(i)))
+		}
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout * 8 / 10)
+		}
+		time.Sleep(10 * time.Second)
+		for _, l := range held {
+			if err := context.Cause(l.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		locktest.WantErr(t, c.Close(), nil) // all at once, too
+		cl.WantFree()
+	})
+}
+
+// One node at a time forgets, with more than a TTL between: never a permit too many, no reader beside a writer.
+func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{3, 5} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			seed := rand.Uint64()
+			locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.MaxTTL(2 * time.Second)
+				sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
+				ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+				defer cancel()
+				var wg sync.WaitGroup
+				for i := range 16 {
+					c := cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true))
+					rnd := rand.New(rand.NewPCG(seed, uint64(i)))
+					wg.Go(func() {
+						for ctx.Err() == nil {
+							switch i % 4 {
+							case 0:
+								rw.UseRandomly(ctx, c.RWMutex("r").Writer(), i, 0, rnd)
+							case 1:
+								rw.UseRandomly(ctx, c.RWMutex("r").Reader(), i, locktest.Reader, rnd)
+							default:
+								sem.UseRandomly(ctx, c.Semaphore("s", 3), i, 3, rnd)
+							}
+						}
+					})
 				}
-				before := crowded.lines[0].calls()
-				time.Sleep(2 * node.TicketTTL)
-				if sent := crowded.lines[0].calls() - before; sent > 2*waiters {
-					t.Errorf("%d scripts for %d waiters in %v", sent, waiters, 2*node.TicketTTL)
+				rnd := rand.New(rand.NewPCG(seed, 99))
+				for ctx.Err() == nil {
+					locktest.Sleep(ctx, time.Duration(2500+rnd.IntN(1000))*ms)
+					cl.Nodes[rnd.IntN(n)].Wipe()
 				}
-				release(t, held)
-				for want := range waiters + 1 {
-					if got := <-served; got != want {
-						t.Fatalf("waiter %d was served before waiter %d", got, want)
-					}
-				}
+				wg.Wait()
+				cl.WantNoLeaks(6 * time.Second)
 			})
 		})
 	}
-}
-
-// An expiry sends no wake-ups, so each waiter must pass the news on.
-func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		rw := w.client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithWait(1300*ms))
-		crashed := w.client()
-		acquire(t, crashed.RWMutex("a", redlock.WithTTL(time.Second)).Writer())
-		crashed.meddle(cut)
-		var readers sync.WaitGroup
-		for range 100 {
-			readers.Go(func() {
-				if _, err := rw.Reader().Acquire(t.Context()); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		readers.Wait()
-	})
-}
-
-func TestWaiters_ParkedOnesDequeueWithoutQuorum(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c, observer := w.client(), w.client().Semaphore("a", 1)
-		acquire(t, observer)
-		for range 400 {
-			go func() { _, _ = c.Semaphore("a", 1).Acquire(t.Context()) }()
-		}
-		time.Sleep(limit)
-		w.nodes[1].Freeze()
-		w.nodes[2].Freeze()
-		time.Sleep(node.TicketTTL)
-		left := map[string]bool{}
-		for _, s := range c.sent(node.Dequeue) {
-			left[s.op.Ticket.Waiter] = true
-		}
-		if len(left) < 400 {
-			t.Errorf("%d of 400 waiters have left the master that they still reach", len(left))
-		}
-	})
-}
-
-func TestAcquire_CrowdedNameDelaysNoOther(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		c.meddle(latency(10 * ms))
-		for range 2000 {
-			go func() { _, _ = c.Semaphore("crowded", 1).Acquire(t.Context()) }()
-		}
-		synctest.Wait()
-		wantTook(t, 10*ms, func() { acquire(t, c.Mutex("other")) })
-	})
-}
-
-// 32 acquires per round trip admit the last of the woken readers only after its ticket would have expired.
-func TestWaiters_KeepTicketAtInFlightLimit(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
-		const readers = 400
-		c, writer := w.client(redlock.WithNodeTimeout(time.Second)), w.client().RWMutex("a").Writer()
-		held := acquire(t, writer)
-		for range readers {
-			go func() { _ = redlock.Do(t.Context(), c.RWMutex("a").Reader(), nothing) }()
-		}
-		time.Sleep(limit)
-		c.meddle(latency(450 * ms))
-		release(t, held)
-		time.Sleep(node.TicketTTL + time.Second)
-		status, err := w.client().RWMutex("a").Inspect(t.Context())
-		if served := 9 * 32; err != nil || status.Waiting < readers-served {
-			t.Errorf("%d tickets after at most %d of %d readers were served: %v", status.Waiting, served, readers, err)
-		}
-		c.meddle(nil)
-	})
 }

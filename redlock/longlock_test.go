@@ -3,127 +3,81 @@ package redlock_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
-
-// longTTL exceeds the default WithMaxTTL.
-var longTTL = redlock.WithTTL(10 * time.Minute)
-
-// rollingRestart restarts the given masters without their data, 15 s apart, and checks that other names stay available.
-func (w *world) rollingRestart(masters ...int) {
-	w.t.Helper()
-	c := w.client()
-	for _, i := range masters {
-		wipeAndRestart(w.nodes[i])
-		wantErr(w.t, tryUnrelated(w.t, c), nil)
-		time.Sleep(15 * time.Second)
-	}
-}
-
-// wantAttempt checks the result of TryAcquire, and releases the lock.
-func wantAttempt(t *testing.T, lock redlock.Locker, want error) {
-	t.Helper()
-	l, err := lock.TryAcquire(t.Context())
-	wantErr(t, err, want)
-	if err == nil {
-		release(t, l)
-	}
-}
-
-func TestQuarantine_LongLockBarsOnlyItsName(t *testing.T) {
-	for name, tt := range map[string]struct {
-		opt     redlock.Option
-		release bool
-		want    error
-	}{
-		"held":         {longTTL, false, redlock.ErrNotAcquired},
-		"released":     {longTTL, true, nil},
-		"minimum hold": {redlock.WithMinHold(23 * time.Hour), true, redlock.ErrNotAcquired},
-	} {
-		for n := 3; n <= 5; n++ {
-			t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
-				forgetting(t, n, func(t *testing.T, w *world) {
-					if l := acquire(t, w.client().Mutex("a", tt.opt)); tt.release {
-						release(t, l)
-					}
-					for i := range n {
-						w.rollingRestart(i)
-					}
-					wantAttempt(t, w.client().Mutex("a"), tt.want)
-				})
-			})
-		}
-	}
-}
 
 func TestLongLock_CopiedInFallback(t *testing.T) {
 	long := redlock.WithTTL(10 * time.Minute)
 	t.Run("the clock of the master is 2 s behind", func(t *testing.T) {
-		forgetting(t, 3, func(t *testing.T, w *world) {
-			w.nodes[1].ClockStep(-2 * time.Second)
-			l := w.bare(kinds["mutex"], long)
-			wipeAndRestart(w.nodes[1])
-			wantExclusive(t, l, w.client(), 10*time.Second)
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Nodes[1].ClockStep(-2 * time.Second)
+			l := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], long)
+			locktest.RestartEmpty(cl.Nodes[1])
+			locktest.WantExclusive(t, l, cl.Client(), 10*time.Second)
 		})
 	})
 	t.Run("two masters restart two minutes apart", func(t *testing.T) {
-		forgetting(t, 3, func(t *testing.T, w *world) {
-			l := acquire(t, w.client().Mutex("a", long))
-			for _, n := range w.majority() {
-				wipeAndRestart(n)
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, cl.Client().Mutex("a", long))
+			for _, n := range cl.Majority() {
+				locktest.RestartEmpty(n)
 				time.Sleep(2 * time.Minute)
 			}
-			wantExclusive(t, l, w.client(), 10*time.Second)
+			locktest.WantExclusive(t, l, cl.Client(), 10*time.Second)
 		})
 	})
 	t.Run("a third master misses one check", func(t *testing.T) {
-		forgetting(t, 3, func(t *testing.T, w *world) {
-			l := w.bare(kinds["mutex"], long)
-			wipeAndRestart(w.nodes[1])
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			l := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], long)
+			locktest.RestartEmpty(cl.Nodes[1])
 			time.Sleep(2 * time.Minute)
-			rival := w.client()
-			rival.lines[2].meddle(only(node.Check, func(op *node.Op) fault {
-				rival.lines[2].meddle(nil)
-				return deafen(op)
+			rival := cl.Client()
+			rival.Links[2].Inject(locktest.Only(node.Check, func(op *node.Op) locktest.Fault {
+				rival.Links[2].Inject(nil)
+				return locktest.DropReply(op)
 			}))
-			wantExclusive(t, l, rival, 10*time.Second)
+			locktest.WantExclusive(t, l, rival, 10*time.Second)
 		})
 	})
 }
 
 func TestLongLock_OnlyWitnessMissesOneCheck(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		l := w.bare(kinds["mutex"], longTTL)
-		wipeAndRestart(w.nodes[1])
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], longTTL)
+		locktest.RestartEmpty(cl.Nodes[1])
 		time.Sleep(2 * time.Minute)
-		rival := w.client()
-		rival.lines[0].meddle(only(node.Check, func(op *node.Op) fault {
-			rival.lines[0].meddle(nil)
-			return deafen(op)
+		rival := cl.Client()
+		rival.Links[0].Inject(locktest.Only(node.Check, func(op *node.Op) locktest.Fault {
+			rival.Links[0].Inject(nil)
+			return locktest.DropReply(op)
 		}))
-		wantExclusive(t, l, rival, 10*time.Second)
+		locktest.WantExclusive(t, l, rival, 10*time.Second)
 	})
 }
 
 func TestLongLock_SurvivesRollingRestarts(t *testing.T) {
 	for how, end := range map[string]func(t *testing.T, l *redlock.Lease){
-		"until its TTL has passed":            func(_ *testing.T, l *redlock.Lease) { time.Sleep(l.Validity() + 7*time.Second) },
-		"until it is released":                func(t *testing.T, l *redlock.Lease) { wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost) },
-		"until its holder learns of the loss": func(t *testing.T, l *redlock.Lease) { wantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost) },
+		"until its TTL has passed": func(_ *testing.T, l *redlock.Lease) { time.Sleep(l.Validity() + 7*time.Second) },
+		"until it is released": func(t *testing.T, l *redlock.Lease) {
+			locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+		},
+		"until its holder learns of the loss": func(t *testing.T, l *redlock.Lease) { locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost) },
 	} {
-		for kind, of := range rivals() {
+		for kind, of := range locktest.ConflictingPairs() {
 			t.Run(how+", "+kind, func(t *testing.T) {
-				forgetting(t, 3, func(t *testing.T, w *world) {
-					l, rival := acquire(t, of[0](w.client().Client, longTTL)), of[1](w.client().Client)
-					w.rollingRestart(0, 1, 2, 0, 1, 2)
+				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					l, rival := locktest.Acquire(t, of[0](cl.Client().Client, longTTL)), of[1](cl.Client().Client)
+					cl.RollingRestart(0, 1, 2, 0, 1, 2)
 					time.Sleep(5 * time.Minute)
-					wantAttempt(t, rival, redlock.ErrNotAcquired)
+					locktest.WantTry(t, rival, redlock.ErrNotAcquired)
 					end(t, l)
-					time.Sleep(limit)
-					wantAttempt(t, rival, nil)
+					time.Sleep(locktest.NodeTimeout)
+					locktest.WantTry(t, rival, nil)
 				})
 			})
 		}
@@ -134,22 +88,22 @@ func TestLongLock_ForceReleaseRemovesCopies(t *testing.T) {
 	for _, restarts := range [][]int{{0, 1}, {1, 2}, {0, 1, 2}} {
 		for _, rests := range []bool{false, true} {
 			t.Run(fmt.Sprint(restarts, " minimum hold ", rests), func(t *testing.T) {
-				forgetting(t, 3, func(t *testing.T, w *world) {
-					l := acquire(t, w.client().Mutex("a", longTTL, redlock.WithMinHold(time.Hour)))
+				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					l := locktest.Acquire(t, cl.Client().Mutex("a", longTTL, redlock.WithMinHold(time.Hour)))
 					if rests {
-						release(t, l)
+						locktest.Release(t, l)
 					}
-					w.rollingRestart(restarts...)
-					m := w.client().Mutex("a")
-					wantAttempt(t, m, redlock.ErrNotAcquired)
-					admin := w.client(unguarded...).Mutex("a") // as in the command
+					cl.RollingRestart(restarts...)
+					m := cl.Client().Mutex("a")
+					locktest.WantTry(t, m, redlock.ErrNotAcquired)
+					admin := cl.Client(locktest.Unguarded...).Mutex("a") // as in the command
 					if s, err := admin.Inspect(t.Context()); err != nil || s.State != redlock.StateFull || s.Holders[0].Released != rests {
 						t.Errorf("Inspect = %+v, %v", s, err)
 					}
-					wantErr(t, admin.ForceRelease(t.Context(), l.Holder()), nil)
-					wantAttempt(t, m, nil)
-					w.rollingRestart(0, 1, 2)
-					wantAttempt(t, m, nil)
+					locktest.WantErr(t, admin.ForceRelease(t.Context(), l.Holder()), nil)
+					locktest.WantTry(t, m, nil)
+					cl.RollingRestart(0, 1, 2)
+					locktest.WantTry(t, m, nil)
 				})
 			})
 		}
@@ -157,39 +111,39 @@ func TestLongLock_ForceReleaseRemovesCopies(t *testing.T) {
 }
 
 func TestLongLock_ReleaseOvertakesCopy(t *testing.T) {
-	for kind, of := range kinds {
+	for kind, newLock := range locktest.ExclusiveKinds {
 		t.Run(kind, func(t *testing.T) {
-			forgetting(t, 3, func(t *testing.T, w *world) {
-				holder, c := w.client(), w.client()
-				holder.meddle(only(node.Check, cut))
-				l := acquire(t, of(holder.Client, longTTL))
-				c.lines[1].meddle(func(op *node.Op) fault {
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				holder, c := cl.Client(), cl.Client()
+				holder.Inject(locktest.Only(node.Check, locktest.Disconnect))
+				l := locktest.Acquire(t, newLock(holder.Client, longTTL))
+				c.Links[1].Inject(func(op *node.Op) locktest.Fault {
 					if op.Kind == node.CopyLong && len(op.Page.Entries) > 0 {
 						go func() { _ = l.Release(t.Context()) }()
-						return fault{delay: limit / 2}
+						return locktest.Fault{Delay: locktest.NodeTimeout / 2}
 					}
-					return fault{}
+					return locktest.Fault{}
 				})
-				wipeAndRestart(w.nodes[1])
-				wantErr(t, tryUnrelated(t, c), nil)
+				locktest.RestartEmpty(cl.Nodes[1])
+				locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 				time.Sleep(15 * time.Second)
-				wantOver(t, l, redlock.ErrReleased)
-				w.nodes[0].Stop()
-				wantAttempt(t, of(c.Client), nil)
+				locktest.WantEnded(t, l, redlock.ErrReleased)
+				cl.Nodes[0].Stop()
+				locktest.WantTry(t, newLock(c.Client), nil)
 			})
 		})
 	}
 }
 
 func TestLongLock_ReleaseReachesAllMasters(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		wipeAndRestart(w.nodes[1])
-		l := acquire(t, c.Mutex("a", longTTL))
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.RestartEmpty(cl.Nodes[1])
+		l := locktest.Acquire(t, c.Mutex("a", longTTL))
 		time.Sleep(15 * time.Second)
-		release(t, l)
-		w.nodes[0].Stop()
-		wantAttempt(t, c.Mutex("a"), nil)
+		locktest.Release(t, l)
+		cl.Nodes[0].Stop()
+		locktest.WantTry(t, c.Mutex("a"), nil)
 	})
 }
 
@@ -197,107 +151,107 @@ func TestLongLock_ReleaseReachesAllMasters(t *testing.T) {
 func TestLongLock_MissedRelease(t *testing.T) {
 	for _, exits := range []bool{false, true} {
 		t.Run(fmt.Sprint("the holder exits: ", exits), func(t *testing.T) {
-			forgetting(t, 3, func(t *testing.T, w *world) {
-				holder, c := w.client(), w.client()
-				l := acquire(t, holder.Mutex("a", longTTL))
-				w.nodes[0].Stop()
-				release(t, l)
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				holder, c := cl.Client(), cl.Client()
+				l := locktest.Acquire(t, holder.Mutex("a", longTTL))
+				cl.Nodes[0].Stop()
+				locktest.Release(t, l)
 				if exits {
 					_ = holder.Close()
 				}
-				w.nodes[0].Start()
-				wantErr(t, tryUnrelated(t, c), nil)
+				cl.Nodes[0].Start()
+				locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 				time.Sleep(15 * time.Second)
-				w.rollingRestart(1, 2)
-				wantErr(t, tryUnrelated(t, c), nil)
+				cl.RollingRestart(1, 2)
+				locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 				if exits {
-					wantAttempt(t, c.Mutex("a"), redlock.ErrNotAcquired)
-					wantErr(t, c.Mutex("a").ForceRelease(t.Context(), l.Holder()), nil)
+					locktest.WantTry(t, c.Mutex("a"), redlock.ErrNotAcquired)
+					locktest.WantErr(t, c.Mutex("a").ForceRelease(t.Context(), l.Holder()), nil)
 				}
-				wantAttempt(t, c.Mutex("a"), nil)
+				locktest.WantTry(t, c.Mutex("a"), nil)
 			})
 		})
 	}
 }
 
 func TestLongLock_IsolatedClientDoesNotResolve(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		l, isolated := w.bare(kinds["mutex"], longTTL), w.client()
-		wipeAndRestart(w.nodes[1])
-		isolated.lines[0].meddle(cut)
-		isolated.lines[2].meddle(cut)
-		wantErr(t, tryUnrelated(t, isolated), redlock.ErrNoQuorum)
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l, isolated := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], longTTL), cl.Client()
+		locktest.RestartEmpty(cl.Nodes[1])
+		isolated.Links[0].Inject(locktest.Disconnect)
+		isolated.Links[2].Inject(locktest.Disconnect)
+		locktest.WantErr(t, locktest.TryUnrelated(t, isolated), redlock.ErrNoQuorum)
 		time.Sleep(2 * time.Minute)
-		wantExclusive(t, l, w.client(), time.Minute)
+		locktest.WantExclusive(t, l, cl.Client(), time.Minute)
 	})
 }
 
 func TestLongLock_MinHoldStartsDuringQuarantine(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		l, rival := w.bare(kinds["mutex"], redlock.WithMinHold(time.Hour)), w.client()
-		wipeAndRestart(w.nodes[1])
-		wantErr(t, tryUnrelated(t, rival), nil)
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l, rival := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], redlock.WithMinHold(time.Hour)), cl.Client()
+		locktest.RestartEmpty(cl.Nodes[1])
+		locktest.WantErr(t, locktest.TryUnrelated(t, rival), nil)
 		time.Sleep(ttl / 2)
-		wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
 		time.Sleep(59 * time.Minute)
-		wantAttempt(t, rival.Mutex("a"), redlock.ErrNotAcquired)
+		locktest.WantTry(t, rival.Mutex("a"), redlock.ErrNotAcquired)
 		time.Sleep(time.Minute)
-		wantAttempt(t, rival.Mutex("a"), nil)
+		locktest.WantTry(t, rival.Mutex("a"), nil)
 	})
 }
 
 func TestLongLock_PermitBarsOnlyItsSlot(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		s := w.client().Semaphore("a", 3, longTTL)
-		first := acquire(t, s)
-		w.rollingRestart(0, 1, 2)
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		s := cl.Client().Semaphore("a", 3, longTTL)
+		first := locktest.Acquire(t, s)
+		cl.RollingRestart(0, 1, 2)
 		for range 2 {
 			if l, err := s.TryAcquire(t.Context()); err != nil || l.Permit() == first.Permit() {
 				t.Fatalf("no other permit: %v", err)
 			}
 		}
-		wantAttempt(t, s, redlock.ErrNotAcquired)
+		locktest.WantTry(t, s, redlock.ErrNotAcquired)
 	})
 }
 
 func TestLongLock_DowngradeAdmitsReaders(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		rw, rival := w.client().RWMutex("a", longTTL), w.client().RWMutex("a")
-		l := acquire(t, rw.Writer())
-		w.rollingRestart(0)
-		wantErr(t, rw.Downgrade(t.Context(), l), nil)
-		w.rollingRestart(1, 2, 0)
-		wantAttempt(t, rival.Reader(), nil)
-		wantAttempt(t, rival.Writer(), redlock.ErrNotAcquired)
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		rw, rival := cl.Client().RWMutex("a", longTTL), cl.Client().RWMutex("a")
+		l := locktest.Acquire(t, rw.Writer())
+		cl.RollingRestart(0)
+		locktest.WantErr(t, rw.Downgrade(t.Context(), l), nil)
+		cl.RollingRestart(1, 2, 0)
+		locktest.WantTry(t, rival.Reader(), nil)
+		locktest.WantTry(t, rival.Writer(), redlock.ErrNotAcquired)
 	})
 }
 
 func TestLongLock_OneClientCopiesAllPages(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		const locks = 300
-		holder := w.client()
-		holder.lines[2].meddle(cut)
+		holder := cl.Client()
+		holder.Links[2].Inject(locktest.Disconnect)
 		for i := range locks {
-			acquire(t, holder.Mutex(fmt.Sprint("a \n", i), longTTL))
+			locktest.Acquire(t, holder.Mutex(fmt.Sprint("a \n", i), longTTL))
 			time.Sleep(ms / 7) // several end in the same millisecond
 		}
-		wipeAndRestart(w.nodes[1])
-		clients := make([]*peer, 5)
+		locktest.RestartEmpty(cl.Nodes[1])
+		clients := make([]*locktest.Client, 5)
 		for i := range clients {
-			clients[i] = w.client()
-			clients[i].meddle(only(node.ListLong, latency(10*ms)))
-			wantErr(t, tryUnrelated(t, clients[i]), nil)
+			clients[i] = cl.Client()
+			clients[i].Inject(locktest.Only(node.ListLong, locktest.Latency(10*ms)))
+			locktest.WantErr(t, locktest.TryUnrelated(t, clients[i]), nil)
 		}
 		time.Sleep(15 * time.Second)
 		pages := 0
 		for _, c := range clients {
-			pages += len(c.sent(node.ListLong))
+			pages += len(c.Sent(node.ListLong))
 		}
 		if pages != 2 {
 			t.Errorf("%d pages were read, want 2", pages)
 		}
 		for i := range locks {
-			if value(t, w.nodes[1], fmt.Sprint("a \n", i)) == "" {
+			if locktest.LockValue(t, cl.Nodes[1], fmt.Sprint("a \n", i)) == "" {
 				t.Fatalf("lock %d was not copied", i)
 			}
 		}
@@ -305,47 +259,88 @@ func TestLongLock_OneClientCopiesAllPages(t *testing.T) {
 }
 
 func TestLongLock_SourceLosesDataWhileCopied(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		l, rival := w.bare(kinds["mutex"], redlock.WithTTL(time.Minute+time.Second)), w.client()
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l, rival := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], redlock.WithTTL(time.Minute+time.Second)), cl.Client()
 		time.Sleep(time.Second)
-		wipeAndRestart(w.nodes[1])
-		rival.lines[0].meddle(only(node.ListLong, func(*node.Op) fault {
-			w.nodes[0].Wipe()
-			return fault{}
+		locktest.RestartEmpty(cl.Nodes[1])
+		rival.Links[0].Inject(locktest.Only(node.ListLong, func(*node.Op) locktest.Fault {
+			cl.Nodes[0].Wipe()
+			return locktest.Fault{}
 		}))
-		wantExclusive(t, l, rival, 5*time.Second)
+		locktest.WantExclusive(t, l, rival, 5*time.Second)
 	})
 }
 
 func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a", longTTL))
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", longTTL))
 		time.Sleep(time.Second)
-		c.lines[0].meddle(cut)
-		release(t, l)
-		w.rollingRestart(1)
-		c.lines[0].meddle(nil)
+		c.Links[0].Inject(locktest.Disconnect)
+		locktest.Release(t, l)
+		cl.RollingRestart(1)
+		c.Links[0].Inject(nil)
 		time.Sleep(time.Minute)
-		if holds(t, w.nodes[0], "a", l.Holder()) {
+		if locktest.HasLock(t, cl.Nodes[0], "a", l.Holder()) {
 			t.Fatal("setup: the release has not arrived")
 		}
-		w.rollingRestart(2)
-		wantAttempt(t, w.client().Mutex("a"), nil)
+		cl.RollingRestart(2)
+		locktest.WantTry(t, cl.Client().Mutex("a"), nil)
 	})
 }
 
 func TestLongLock_FailingSourceIsSkipped(t *testing.T) {
-	forgetting(t, 5, func(t *testing.T, w *world) {
-		c := w.client()
-		acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
+	locktest.RunWithDefaultMaxTTL(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Hour)))
 		time.Sleep(time.Second)
-		c.lines[0].meddle(only(node.ListLong, deafen))
-		wipeAndRestart(w.nodes[1])
-		wantErr(t, tryUnrelated(t, c), nil)
+		c.Links[0].Inject(locktest.Only(node.ListLong, locktest.DropReply))
+		locktest.RestartEmpty(cl.Nodes[1])
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 		time.Sleep(3 * time.Minute)
-		c.lines[0].meddle(cut)
-		c.lines[2].meddle(cut)
-		wantErr(t, tryUnrelated(t, c), nil)
+		c.Links[0].Inject(locktest.Disconnect)
+		c.Links[2].Inject(locktest.Disconnect)
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 	})
+}
+
+// A lock may last longer than a majority of masters that forgot is silent. The log says that, once.
+func TestLongLock_ExclusiveAndLoggedOnce(t *testing.T) {
+	for how, lock := range map[string]func(t *testing.T, c *redlock.Client) error{
+		"a TTL": func(t *testing.T, c *redlock.Client) error {
+			_, err := c.Mutex("a", redlock.WithTTL(5*time.Minute)).Acquire(t.Context())
+			return err
+		},
+		"a minimum hold": func(t *testing.T, c *redlock.Client) error {
+			_, err := c.Mutex("a", redlock.WithMinHold(5*time.Minute)).Acquire(t.Context())
+			return err
+		},
+		"an extension": func(t *testing.T, c *redlock.Client) error {
+			return locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(false))).Extend(t.Context(), 5*time.Minute)
+		},
+	} {
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			var log locktest.Log
+			c := cl.Client(log.Option())
+			locktest.WantErr(t, lock(t, c.Client), nil)
+			_ = c.Mutex("b", redlock.WithTTL(time.Hour))
+			synctest.Wait()
+			locktest.WantLines(t, log.Since(0), `level=WARN msg="redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice" lasts=5m0s maxTTL=1m0s`)
+
+			cl.Nodes[0].Wipe()
+			cl.Nodes[1].Stop()
+			for range 4 { // of the three masters, one forgot, and one cannot tell
+				_, err := cl.Client().Mutex("a").TryAcquire(t.Context())
+				if err == nil {
+					t.Fatalf("%s: a second holder", how)
+				}
+				time.Sleep(10 * time.Second)
+			}
+			cl.Nodes[1].Start()
+			time.Sleep(2 * time.Minute)
+			if _, err := cl.Client().Mutex("a").TryAcquire(t.Context()); err == nil {
+				t.Errorf("%s: a second holder once all can tell", how)
+			}
+		})
+	}
 }

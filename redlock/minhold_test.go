@@ -8,32 +8,33 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestAReleasedLockStaysForTheRestOfItsMinimum(t *testing.T) {
-	for what, handle := range map[string]func(c *redlock.Client, opts ...redlock.Option) redlock.Locker{
+func TestMinHold_OutlastsRelease(t *testing.T) {
+	for what, handle := range map[string]locktest.Factory{
 		"mutex": func(c *redlock.Client, opts ...redlock.Option) redlock.Locker { return c.Mutex("a", opts...) },
 		"group": func(c *redlock.Client, opts ...redlock.Option) redlock.Locker {
 			return c.Group([]string{"a", "b"}, opts...)
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, handle(w.client().Client, redlock.WithMinHold(3*time.Second)))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, handle(cl.Client().Client, redlock.WithMinHold(3*time.Second)))
 				time.Sleep(time.Second)
-				wantTook(t, 0, func() { release(t, l) })
-				wantOver(t, l, redlock.ErrReleased)
-				other := handle(w.client().Client)
+				locktest.WantElapsed(t, 0, func() { locktest.Release(t, l) })
+				locktest.WantEnded(t, l, redlock.ErrReleased)
+				other := handle(cl.Client().Client)
 				time.Sleep(2 * time.Second)
 				_, err := other.TryAcquire(t.Context())
-				wantErr(t, err, redlock.ErrNotAcquired)
+				locktest.WantErr(t, err, redlock.ErrNotAcquired)
 				if !strings.Contains(err.Error(), "by its minimum hold") {
 					t.Errorf("the error does not tell why: %v", err)
 				}
 				time.Sleep(2 * time.Millisecond)
 				next, err := other.TryAcquire(t.Context())
-				wantErr(t, err, nil)
+				locktest.WantErr(t, err, nil)
 				if next.Token() <= l.Token() {
 					t.Errorf("token %d after %d", next.Token(), l.Token())
 				}
@@ -42,21 +43,21 @@ func TestAReleasedLockStaysForTheRestOfItsMinimum(t *testing.T) {
 	}
 }
 
-func TestAMinimumThatHasPassedKeepsNothing(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithMinHold(time.Second)))
+func TestMinHold_NoEffectOnceElapsed(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithMinHold(time.Second)))
 		time.Sleep(time.Second)
-		release(t, l)
-		w.wantFree()
+		locktest.Release(t, l)
+		cl.WantFree()
 	})
 }
 
 // A waiter gets the lock when the minimum ends, and not a retry delay later.
-func TestAWaiterGetsTheLockWhenTheMinimumEnds(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestMinHold_WaiterAcquiresAtExpiry(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		start := time.Now()
-		release(t, acquire(t, w.client().Mutex("a", redlock.WithMinHold(3*time.Second))))
-		acquire(t, w.client().Mutex("a"))
+		locktest.Release(t, locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithMinHold(3*time.Second))))
+		locktest.Acquire(t, cl.Client().Mutex("a"))
 		if d := time.Since(start); d < 3*time.Second || d > 3*time.Second+10*time.Millisecond {
 			t.Errorf("after %v", d)
 		}
@@ -64,33 +65,33 @@ func TestAWaiterGetsTheLockWhenTheMinimumEnds(t *testing.T) {
 }
 
 // Nothing gives a released lock new life: neither automatic extension, nor an extension whose bytes were late.
-func TestNothingExtendsAReleasedLock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a", redlock.WithMinHold(5*time.Second), redlock.WithAutoExtend(true)))
-		late := c.lines[0]
-		late.meddle(only(node.Extend, func(*node.Op) fault { return fault{late: 2 * time.Second} }))
+func TestMinHold_NotExtendedAfterRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithMinHold(5*time.Second), redlock.WithAutoExtend(true)))
+		late := c.Links[0]
+		late.Inject(locktest.Only(node.Extend, func(*node.Op) locktest.Fault { return locktest.Fault{Late: 2 * time.Second} }))
 		go func() { _ = l.Extend(context.Background(), time.Minute) }()
 		synctest.Wait()
-		release(t, l)
+		locktest.Release(t, l)
 		time.Sleep(4 * time.Second)
-		w.wantLocks(3)
+		cl.WantLocks(3)
 		time.Sleep(2 * time.Second)
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
 // The same job on four hosts whose clocks are up to a second apart runs once.
-func TestAShortJobRunsOnceOnHostsWithDifferentClocks(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestMinHold_JobRunsOnceDespiteClockSkew(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		ran := 0
 		for range 4 {
-			_, err := redlock.TryDo(t.Context(), w.client().Mutex("job", redlock.WithMinHold(2*time.Second)), func(context.Context) error {
+			_, err := redlock.TryDo(t.Context(), cl.Client().Mutex("job", redlock.WithMinHold(2*time.Second)), func(context.Context) error {
 				ran++
 				time.Sleep(5 * time.Millisecond)
 				return nil
 			})
-			wantErr(t, err, nil)
+			locktest.WantErr(t, err, nil)
 			time.Sleep(333 * time.Millisecond)
 		}
 		if ran != 1 {
@@ -99,90 +100,90 @@ func TestAShortJobRunsOnceOnHostsWithDifferentClocks(t *testing.T) {
 	})
 }
 
-func TestTheMinimumHoldsThroughShutdown(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		acquire(t, c.Mutex("a", redlock.WithMinHold(3*time.Second)))
-		wantErr(t, c.Close(), nil)
-		w.wantLocks(3)
+func TestMinHold_SurvivesShutdown(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex("a", redlock.WithMinHold(3*time.Second)))
+		locktest.WantErr(t, c.Close(), nil)
+		cl.WantLocks(3)
 		time.Sleep(3*time.Second + 2*time.Millisecond)
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestAnAttemptThatFailsKeepsNothing(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.majority() {
-			take(t, n, "a", "other", ttl)
+func TestMinHold_SkippedForFailedAttempt(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Majority() {
+			locktest.SetLock(t, n, "a", "other", ttl)
 		}
-		_, err := w.client().Mutex("a", redlock.WithMinHold(3*time.Second)).TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired)
-		w.wantLocks(2)
+		_, err := cl.Client().Mutex("a", redlock.WithMinHold(3*time.Second)).TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		cl.WantLocks(2)
 	})
 }
 
-func TestMinimumsThatMakeNoSenseAreRefused(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestMinHold_InvalidValues(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		for _, opts := range [][]redlock.Option{
 			{redlock.WithMinHold(time.Millisecond)},
 			{redlock.WithMinHold(-time.Second)},
 			{redlock.WithMinHold(2 * time.Second), redlock.WithMaxHold(time.Second)},
 		} {
 			_, err := c.Mutex("a", opts...).TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrInvalid)
+			locktest.WantErr(t, err, redlock.ErrInvalid)
 		}
 	})
 }
 
 // Whatever ends a lease early, its job has run, and must not run again before the minimum is over.
-func TestTheMinimumHoldsHoweverTheLeaseEnds(t *testing.T) {
+func TestMinHold_AppliesHoweverLeaseEnds(t *testing.T) {
 	const minimum = 5 * time.Second
-	tests := map[string]func(t *testing.T, c *peer, l *redlock.Lease){
-		"its time runs out": func(t *testing.T, _ *peer, l *redlock.Lease) {
-			wantErr(t, l.Extend(t.Context(), time.Second), nil)
+	tests := map[string]func(t *testing.T, c *locktest.Client, l *redlock.Lease){
+		"its time runs out": func(t *testing.T, _ *locktest.Client, l *redlock.Lease) {
+			locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
 			<-l.Context().Done()
 		},
-		"Shutdown has no time": func(t *testing.T, c *peer, _ *redlock.Lease) {
+		"Shutdown has no time": func(t *testing.T, c *locktest.Client, _ *redlock.Lease) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			wantErr(t, c.Shutdown(ctx), context.Canceled)
+			locktest.WantErr(t, c.Shutdown(ctx), context.Canceled)
 		},
 	}
 	for how, end := range tests {
 		t.Run(how, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
 				start := time.Now()
-				l := acquire(t, c.Mutex("job", redlock.WithMinHold(minimum)))
+				l := locktest.Acquire(t, c.Mutex("job", redlock.WithMinHold(minimum)))
 				time.Sleep(10 * time.Millisecond)
 				end(t, c, l)
-				wantOver(t, l, nil)
-				next := acquire(t, w.client().Mutex("job"))
+				locktest.WantEnded(t, l, nil)
+				next := locktest.Acquire(t, cl.Client().Mutex("job"))
 				if d := time.Since(start); d < minimum {
 					t.Errorf("free after %v", d)
 				}
-				release(t, next)
+				locktest.Release(t, next)
 			})
 		})
 	}
 }
 
 // A client that is closed while it acquires returns no lease: no job has run, and there is no minimum.
-func TestAnAcquireThatCloseEndsKeepsNothing(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
-			n.Delay(limit / 2)
+func TestMinHold_SkippedWhenCloseAbortsAcquire(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout / 2)
 		}
-		c := w.client()
+		c := cl.Client()
 		got := make(chan error, 1)
 		go func() {
 			_, err := c.Mutex("job", redlock.WithMinHold(5*time.Second)).TryAcquire(context.Background())
 			got <- err
 		}()
 		synctest.Wait()
-		wantErr(t, c.Close(), nil)
-		wantErr(t, <-got, redlock.ErrClosed)
-		w.wantFree()
+		locktest.WantErr(t, c.Close(), nil)
+		locktest.WantErr(t, <-got, redlock.ErrClosed)
+		cl.WantFree()
 	})
 }

@@ -7,131 +7,39 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// diary is an observer that keeps what it was told.
-type diary struct {
-	mu     sync.Mutex
-	events []redlock.Event
-	ctxs   []context.Context
-}
-
-func (d *diary) observe(ctx context.Context, e redlock.Event) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.events = append(d.events, e)
-	d.ctxs = append(d.ctxs, ctx)
-}
-
-// settle waits until observers and loggers were told of everything.
-func settle() {
-	time.Sleep(10 * time.Millisecond)
-	synctest.Wait()
-}
-
-// since returns the events that came after the first n.
-func (d *diary) since(n int) []redlock.Event {
-	settle()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.events[min(n, len(d.events)):]
-}
-
-// onlyEvents returns the events of that type.
-func onlyEvents[E redlock.Event](events []redlock.Event) (found []redlock.Event) {
-	for _, e := range events {
-		if _, is := e.(E); is {
-			found = append(found, e)
-		}
-	}
-	return found
-}
-
-// wantEvents checks the events in short: their kind, and what is told of each.
-func wantEvents(t *testing.T, got []redlock.Event, want ...string) {
-	t.Helper()
-	var short []string
-	for _, e := range got {
-		short = append(short, inShort(e))
-	}
-	if strings.Join(short, "\n") != strings.Join(want, "\n") {
-		t.Errorf("events:\n%s\nwant:\n%s", strings.Join(short, "\n"), strings.Join(want, "\n"))
-	}
-}
-
-// inShort is an event in a line, with the class of its error.
-func inShort(e redlock.Event) string {
-	switch e := e.(type) {
-	case redlock.WaitEvent:
-		return fmt.Sprintf("%s %s waits at %d", e.Primitive, e.Name, e.Position)
-	case redlock.AcquireEvent:
-		return fmt.Sprintf("%s %s acquired after %v: %s", e.Primitive, e.Name, e.Took, classOf(e.Err))
-	case redlock.ExtendEvent:
-		return fmt.Sprintf("%s %s extended after %v: %s, %v left", e.Primitive, e.Name, e.Took, classOf(e.Err), e.Left)
-	case redlock.RiskEvent:
-		return fmt.Sprintf("%s %s at risk: %s", e.Primitive, e.Name, classOf(e.Err))
-	case redlock.LossEvent:
-		return fmt.Sprintf("%s %s lost: %s, held for %v", e.Primitive, e.Name, classOf(e.Err), e.Held)
-	case redlock.ReleaseEvent:
-		return fmt.Sprintf("%s %s released after %v: %s, held for %v", e.Primitive, e.Name, e.Took, classOf(e.Err), e.Held)
-	case redlock.NodeEvent:
-		return fmt.Sprintf("node %s up: %t, after %v and %d failures", e.Node, e.Up, e.Down, e.Failures)
-	case redlock.QuorumEvent:
-		return fmt.Sprintf("quorum up: %t", e.Up)
-	default:
-		return fmt.Sprintf("%T", e)
-	}
-}
-
-func classOf(err error) string {
-	if err == nil {
-		return "ok"
-	}
-	var classes []string
-	for _, class := range []error{
-		redlock.ErrNotAcquired, redlock.ErrNoQuorum, redlock.ErrLeaseLost, redlock.ErrClosed, redlock.ErrInvalid,
-		redlock.ErrWaitExpired, context.Canceled,
-	} {
-		if errors.Is(err, class) {
-			classes = append(classes, class.Error())
-		}
-	}
-	return strings.Join(classes, "+")
-}
-
-type requestKey struct{}
-
-func TestAnObserverIsToldOfALeaseFromBeginningToEnd(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		for _, n := range w.nodes {
+func TestObserver_LeaseLifecycle(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		for _, n := range cl.Nodes {
 			n.Delay(10 * time.Millisecond)
 		}
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), requestKey{}, 7))
 		l, err := c.Mutex("a").Acquire(ctx)
-		wantErr(t, err, nil)
+		locktest.WantErr(t, err, nil)
 		cancel()
 		time.Sleep(time.Second)
-		wantErr(t, l.Extend(t.Context(), 5*time.Second), nil)
+		locktest.WantErr(t, l.Extend(t.Context(), 5*time.Second), nil)
 		time.Sleep(2 * time.Second)
-		release(t, l)
-		wantEvents(t, d.since(0),
+		locktest.Release(t, l)
+		locktest.WantEvents(t, rec.Since(0),
 			"mutex a acquired after 10ms: ok",
-			"mutex a extended after 10ms: ok, "+(valid(5*time.Second)-10*time.Millisecond).String()+" left",
+			"mutex a extended after 10ms: ok, "+(locktest.Validity(5*time.Second)-10*time.Millisecond).String()+" left",
 			"mutex a released after 10ms: ok, held for 3.01s",
 		)
-		if e, ok := d.events[0].(redlock.AcquireEvent); !ok || e.Token != l.Token() || len(e.Votes) < 2 || e.Votes[0].Vote != redlock.VoteGranted {
-			t.Errorf("%+v, want the token %d", d.events[0], l.Token())
+		if e, ok := rec.Events[0].(redlock.AcquireEvent); !ok || e.Token != l.Token() || len(e.Votes) < 2 || e.Votes[0].Vote != redlock.VoteGranted {
+			t.Errorf("%+v, want the token %d", rec.Events[0], l.Token())
 		}
-		for i, ctx := range d.ctxs {
+		for i, ctx := range rec.Contexts {
 			if ctx.Value(requestKey{}) != 7 || ctx.Err() != nil {
 				t.Errorf("event %d has the context %v", i, ctx)
 			}
@@ -139,27 +47,27 @@ func TestAnObserverIsToldOfALeaseFromBeginningToEnd(t *testing.T) {
 	})
 }
 
-func TestAnObserverIsToldWhyALockWasNotAcquired(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		held := acquire(t, w.client().Mutex("a"))
+func TestObserver_AcquireFailure(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		held := locktest.Acquire(t, cl.Client().Mutex("a"))
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		_, err = c.Mutex("a", redlock.WithWait(time.Second)).Acquire(t.Context())
-		wantErr(t, err, redlock.ErrWaitExpired)
+		locktest.WantErr(t, err, redlock.ErrWaitExpired)
 		_, err = c.Mutex("").Acquire(t.Context())
-		wantErr(t, err, redlock.ErrInvalid)
-		release(t, held)
-		for _, n := range w.majority() {
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+		locktest.Release(t, held)
+		for _, n := range cl.Majority() {
 			n.Stop()
 		}
 		_, err = c.Group([]string{"b", "c"}).TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum)
-		wantErr(t, c.Close(), nil)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		locktest.WantErr(t, c.Close(), nil)
 		_, err = c.Mutex("a").Acquire(t.Context())
-		wantErr(t, err, redlock.ErrClosed)
-		wantEvents(t, d.since(0),
+		locktest.WantErr(t, err, redlock.ErrClosed)
+		locktest.WantEvents(t, rec.Since(0),
 			"mutex a acquired after 0s: not acquired",
 			"mutex a waits at 1",
 			"mutex a acquired after 1s: not acquired+wait expired",
@@ -174,21 +82,21 @@ func TestAnObserverIsToldWhyALockWasNotAcquired(t *testing.T) {
 }
 
 // The callers of one client wait one behind the other; what is told of each is its own.
-func TestAnObserverIsToldWhereEachCallerWaits(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		first := acquire(t, w.client().Mutex("a"))
+func TestObserver_QueuePositions(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		first := locktest.Acquire(t, cl.Client().Mutex("a"))
 		var g sync.WaitGroup
 		for range 3 {
-			g.Go(func() { release(t, acquire(t, c.Mutex("a"))) })
+			g.Go(func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) })
 			synctest.Wait()
 		}
-		wantEvents(t, d.since(0), "mutex a waits at 1", "mutex a waits at 2", "mutex a waits at 3")
-		release(t, first)
+		locktest.WantEvents(t, rec.Since(0), "mutex a waits at 1", "mutex a waits at 2", "mutex a waits at 3")
+		locktest.Release(t, first)
 		g.Wait()
 		stages := map[int64]int{}
-		for _, e := range d.since(0) {
+		for _, e := range rec.Since(0) {
 			switch e := e.(type) {
 			case redlock.WaitEvent:
 				stages[e.ID]++
@@ -201,7 +109,7 @@ func TestAnObserverIsToldWhereEachCallerWaits(t *testing.T) {
 		if len(stages) != 3 {
 			t.Errorf("%d acquisitions, want 3", len(stages))
 		}
-		for i, e := range onlyEvents[redlock.AcquireEvent](d.since(0)) {
+		for i, e := range locktest.FilterEvents[redlock.AcquireEvent](rec.Since(0)) {
 			if won, ok := e.(redlock.AcquireEvent); !ok || won.Position != i+1 {
 				t.Errorf("%+v, which waited at %d", e, i+1)
 			}
@@ -214,18 +122,18 @@ func TestAnObserverIsToldWhereEachCallerWaits(t *testing.T) {
 	})
 }
 
-func TestALeaseThatCannotBeExtendedIsAtRiskAndThenLost(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		l := acquire(t, c.RWMutex("a", redlock.WithAutoExtend(true)).Reader())
-		for _, n := range w.majority() {
+func TestObserver_RiskThenLoss(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		l := locktest.Acquire(t, c.RWMutex("a", redlock.WithAutoExtend(true)).Reader())
+		for _, n := range cl.Majority() {
 			n.Stop()
 		}
 		<-l.Context().Done()
-		held := valid(ttl)
+		held := locktest.Validity(ttl)
 		var risks, failed int
-		events := d.since(0)
+		events := rec.Since(0)
 		for i, e := range events {
 			switch e := e.(type) {
 			case redlock.RiskEvent:
@@ -242,76 +150,76 @@ func TestALeaseThatCannotBeExtendedIsAtRiskAndThenLost(t *testing.T) {
 				if !errors.As(e.Err, &loss) || len(loss.Votes) != 3 || !errors.Is(e.Err, redlock.ErrNoQuorum) || i != len(events)-1 {
 					t.Errorf("event %d of %d: %v", i+1, len(events), e.Err)
 				}
-				wantEvents(t, events[i:], "reader a lost: no quorum+lease lost, held for "+held.String())
+				locktest.WantEvents(t, events[i:], "reader a lost: no quorum+lease lost, held for "+held.String())
 			}
 		}
 		if risks != 1 || failed < 3 {
 			t.Errorf("%d events of a risk and %d of an extension that failed", risks, failed)
 		}
-		wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
-		wantEvents(t, d.since(len(events)))
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+		locktest.WantEvents(t, rec.Since(len(events)))
 	})
 }
 
 // A risk that has passed is told of again when it comes again.
-func TestARiskIsToldOfEachTimeThatItComes(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe), redlock.WithRestartGuard(false))
-		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+func TestObserver_RepeatedRisk(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe), redlock.WithRestartGuard(false))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
 		for range 2 {
-			for _, n := range w.majority() {
+			for _, n := range cl.Majority() {
 				n.Stop()
 			}
 			for l.Validity() > ttl/10 {
 				time.Sleep(ttl / 20)
 			}
-			for _, n := range w.majority() {
+			for _, n := range cl.Majority() {
 				n.Start()
 			}
 			time.Sleep(ttl)
 		}
-		release(t, l)
-		wantEvents(t, onlyEvents[redlock.RiskEvent](d.since(0)), "mutex a at risk: no quorum", "mutex a at risk: no quorum")
+		locktest.Release(t, l)
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.RiskEvent](rec.Since(0)), "mutex a at risk: no quorum", "mutex a at risk: no quorum")
 	})
 }
 
-func TestALeaseThatIsTakenAwayIsToldOfWithItsCause(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		l := acquire(t, c.Mutex("a"))
-		for _, n := range w.majority() {
-			drop(t, n, l)
+func TestObserver_LossCause(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		l := locktest.Acquire(t, c.Mutex("a"))
+		for _, n := range cl.Majority() {
+			locktest.DeleteLock(t, n, l)
 		}
 		time.Sleep(time.Second)
-		wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
-		wantEvents(t, d.since(1), "mutex a lost: lease lost, held for 1s")
-		wantErr(t, acquire(t, c.Mutex("b", redlock.WithMaxHold(time.Second))).Context().Err(), nil)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
+		locktest.WantEvents(t, rec.Since(1), "mutex a lost: lease lost, held for 1s")
+		locktest.WantErr(t, locktest.Acquire(t, c.Mutex("b", redlock.WithMaxHold(time.Second))).Context().Err(), nil)
 		time.Sleep(time.Second)
-		wantEvents(t, d.since(3), "mutex b lost: lease lost, held for 1s")
+		locktest.WantEvents(t, rec.Since(3), "mutex b lost: lease lost, held for 1s")
 	})
 }
 
-func TestAReleaseThatFailsIsToldOf(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		l := acquire(t, c.Mutex("a"))
-		for _, n := range w.majority() {
+func TestObserver_ReleaseFailure(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		l := locktest.Acquire(t, c.Mutex("a"))
+		for _, n := range cl.Majority() {
 			n.Freeze()
 		}
-		wantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum)
-		wantErr(t, l.Release(t.Context()), redlock.ErrReleased)
-		wantEvents(t, onlyEvents[redlock.ReleaseEvent](d.since(0)), "mutex a released after 100ms: no quorum, held for 0s")
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrReleased)
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.ReleaseEvent](rec.Since(0)), "mutex a released after 100ms: no quorum, held for 0s")
 	})
 }
 
-func TestShutdownTellsOfEveryLeaseBeforeItReturns(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestObserver_FlushedByShutdown(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var mu sync.Mutex
 		ends := map[string]int{}
-		c := w.client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		c := cl.Client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			time.Sleep(time.Millisecond) // it is slow
 			if e, is := e.(redlock.ReleaseEvent); is {
 				mu.Lock()
@@ -320,9 +228,9 @@ func TestShutdownTellsOfEveryLeaseBeforeItReturns(t *testing.T) {
 			}
 		}))
 		for i := range 20 {
-			acquire(t, c.Mutex(fmt.Sprint(i)))
+			locktest.Acquire(t, c.Mutex(fmt.Sprint(i)))
 		}
-		wantErr(t, c.Shutdown(t.Context()), nil)
+		locktest.WantErr(t, c.Shutdown(t.Context()), nil)
 		mu.Lock()
 		defer mu.Unlock()
 		if len(ends) != 20 {
@@ -332,65 +240,65 @@ func TestShutdownTellsOfEveryLeaseBeforeItReturns(t *testing.T) {
 }
 
 // The program may end right after Shutdown, so nothing may be left for later.
-func TestShutdownThatRunsOutOfTimeTellsOfEverythingToo(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		told := 0
-		log := &slowly{Handler: slog.DiscardHandler}
-		c := w.client(redlock.WithLogger(slog.New(log)), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		log := &slowHandler{Handler: slog.DiscardHandler}
+		c := cl.Client(redlock.WithLogger(slog.New(log)), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if _, is := e.(redlock.ReleaseEvent); is {
 				told++
 			}
 		}))
-		lost := acquire(t, c.Mutex("lost", redlock.WithMaxHold(time.Second)))
-		acquire(t, c.Mutex("released"))
+		lost := locktest.Acquire(t, c.Mutex("lost", redlock.WithMaxHold(time.Second)))
+		locktest.Acquire(t, c.Mutex("released"))
 		<-lost.Context().Done()
-		for _, n := range w.majority() {
+		for _, n := range cl.Majority() {
 			n.Freeze()
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), limit/2)
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 		defer cancel()
-		wantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
+		locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
 		if told != 1 || log.lines != 1 {
 			t.Errorf("told of %d releases, and %d lines in the log, want 1 and 1", told, log.lines)
 		}
 	})
 }
 
-func TestAnObserverIsToldOfMastersThatFailAndComeBack(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe), redlock.WithRestartGuard(false))
-		w.nodes[1].Stop()
+func TestObserver_NodeFailureAndRecovery(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe), redlock.WithRestartGuard(false))
+		cl.Nodes[1].Stop()
 		for range 5 {
-			release(t, acquire(t, c.Mutex("a")))
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		}
 		time.Sleep(time.Minute)
-		w.nodes[1].Start()
-		release(t, acquire(t, c.Mutex("a")))
-		wantEvents(t, onlyEvents[redlock.NodeEvent](d.since(0)), "node n2 up: false, after 0s and 0 failures", "node n2 up: true, after 1m0s and 5 failures")
+		cl.Nodes[1].Start()
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.NodeEvent](rec.Since(0)), "node n2 up: false, after 0s and 0 failures", "node n2 up: true, after 1m0s and 5 failures")
 	})
 }
 
-func TestAnObserverIsToldOnceOfAnOutageAndOfItsEnd(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
-		for _, n := range w.nodes {
+func TestObserver_OutageReportedOnce(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
+		for _, n := range cl.Nodes {
 			n.Stop()
 		}
 		time.AfterFunc(time.Minute, func() {
-			for _, n := range w.nodes {
+			for _, n := range cl.Nodes {
 				n.Start()
 			}
 		})
-		wantErr(t, redlock.Do(t.Context(), c.Mutex("a"), nothing), nil)
-		wantEvents(t, onlyEvents[redlock.QuorumEvent](d.since(0)), "quorum up: false", "quorum up: true")
+		locktest.WantErr(t, redlock.Do(t.Context(), c.Mutex("a"), locktest.Noop), nil)
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false", "quorum up: true")
 	})
 }
 
-func TestTheNodesOfAClientAreThoseOfItsEvents(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		if got := w.client().Nodes(); !slices.Equal(got, []string{"n1", "n2", "n3"}) {
+func TestObserver_NodeNamesMatchClient(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		if got := cl.Client().Nodes(); !slices.Equal(got, []string{"n1", "n2", "n3"}) {
 			t.Errorf("%q", got)
 		}
 		if got := new(redlock.Client).Nodes(); got != nil {
@@ -400,21 +308,21 @@ func TestTheNodesOfAClientAreThoseOfItsEvents(t *testing.T) {
 }
 
 // 32 holders of one name at a time, and of each its own beginning and end.
-func TestEventsOfConcurrentHoldersAreNotMixedUp(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client(redlock.WithObserver(d.observe))
+func TestObserver_ConcurrentHolders(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client(redlock.WithObserver(rec.Observe))
 		var g sync.WaitGroup
 		for i := range 32 {
 			g.Go(func() {
-				l := acquire(t, c.Semaphore("a", 32))
+				l := locktest.Acquire(t, c.Semaphore("a", 32))
 				time.Sleep(time.Duration(i+1) * 100 * time.Millisecond)
-				release(t, l)
+				locktest.Release(t, l)
 			})
 		}
 		g.Wait()
 		won, held := map[int64]time.Time{}, map[time.Duration]int{}
-		for _, e := range d.since(0) {
+		for _, e := range rec.Since(0) {
 			switch e := e.(type) {
 			case redlock.AcquireEvent:
 				won[e.ID] = e.Time
@@ -431,23 +339,23 @@ func TestEventsOfConcurrentHoldersAreNotMixedUp(t *testing.T) {
 	})
 }
 
-func TestObserversComeAndGo(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var first, second diary
-		c := w.client()
-		detachFirst := c.Observe(first.observe)
-		l := acquire(t, c.Mutex("a"))
-		detachSecond := c.Observe(second.observe)
-		release(t, l)
+func TestObserver_AttachAndDetach(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var first, second locktest.Recorder
+		c := cl.Client()
+		detachFirst := c.Observe(first.Observe)
+		l := locktest.Acquire(t, c.Mutex("a"))
+		detachSecond := c.Observe(second.Observe)
+		locktest.Release(t, l)
 		detachFirst() // and has told everything
-		if len(first.events) != 2 {
-			t.Errorf("%d events when an observer was detached, want 2", len(first.events))
+		if len(first.Events) != 2 {
+			t.Errorf("%d events when an observer was detached, want 2", len(first.Events))
 		}
-		release(t, acquire(t, c.Mutex("a")))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		detachSecond()
 		detachSecond() // once more does no harm
-		release(t, acquire(t, c.Mutex("a")))
-		if a, b := len(first.since(0)), len(second.since(0)); a != 2 || b != 3 {
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		if a, b := len(first.Since(0)), len(second.Since(0)); a != 2 || b != 3 {
 			t.Errorf("%d and %d events, want 2 and 3", a, b)
 		}
 		c.Observe(nil)()
@@ -455,16 +363,16 @@ func TestObserversComeAndGo(t *testing.T) {
 }
 
 // Nobody waits for ever for an observer that hangs, or that detaches itself.
-func TestDetachEnds(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestObserver_DetachIsBounded(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		var detach func()
 		hung, own := 0, 0
 		free := make(chan struct{})
 		detachHung := c.Observe(func(context.Context, redlock.Event) { hung++; <-free })
 		detach = c.Observe(func(context.Context, redlock.Event) { own++; detach() })
-		release(t, acquire(t, c.Mutex("a"))) // two events
-		wantTook(t, 2*time.Second, detachHung)
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) // two events
+		locktest.WantElapsed(t, 2*time.Second, detachHung)
 		close(free)
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -474,13 +382,107 @@ func TestDetachEnds(t *testing.T) {
 	})
 }
 
+func TestObserver_CapturesReusedContext(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		c := cl.Client()
+		defer c.ObserveWith(func(ctx context.Context) context.Context {
+			return context.WithValue(ctx, numberKey{}, ctx.Value(numberKey{}))
+		}, rec.Observe)()
+		ctx := &request{t.Context(), 1}
+		l, err := c.Mutex("a").Acquire(ctx)
+		locktest.WantErr(t, err, nil)
+		_, err = c.Mutex("a").TryAcquire(ctx)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		ctx.number = 2
+		locktest.Release(t, l)
+		if n := len(rec.Since(0)); n != 3 {
+			t.Errorf("%d events, want 3", n)
+		}
+		for _, ctx := range append(rec.Contexts, l.Context()) {
+			if n := ctx.Value(numberKey{}); n != 1 {
+				t.Errorf("told with the context of request %v, want 1", n)
+			}
+		}
+	})
+}
+
+func TestObserver_PanicIsIsolated(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var rec locktest.Recorder
+		var log locktest.Log
+		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { panic("oops") }), redlock.WithObserver(rec.Observe))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		if got := len(rec.Since(0)); got != 2 {
+			t.Errorf("the other observer got %d events, want 2", got)
+		}
+		line := `level=ERROR msg="redlock: an observer panicked" panic=oops`
+		locktest.WantLines(t, log.Since(0), line, line)
+	})
+}
+
+// Nobody waits for an observer, and it cannot fill the memory.
+func TestObserver_HangIsIsolated(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		hang := make(chan struct{})
+		told := 0
+		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { <-hang; told++ }))
+		invalid := c.Mutex("")
+		_, err := invalid.TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+		locktest.Settle() // it hangs
+		for range 1<<16 + 10 {
+			_, _ = invalid.TryAcquire(t.Context())
+		}
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		locktest.WantLines(t, log.Since(0), `level=ERROR msg="redlock: an observer is too slow and misses events; logged once" behind=65536`)
+		locktest.WantElapsed(t, 2*time.Second, func() { locktest.WantErr(t, c.Close(), nil) })
+		close(hang)
+		locktest.Settle()
+		if told != 1<<16+1 {
+			t.Errorf("told of %d events", told)
+		}
+	})
+}
+
+// A test may fail in an observer, which ends the goroutine that called it.
+func TestObserver_SurvivesGoexit(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		told := 0
+		c := cl.Client(redlock.WithObserver(func(context.Context, redlock.Event) {
+			told++
+			runtime.Goexit()
+		}))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		locktest.WantErr(t, c.Shutdown(context.Background()), nil)
+		if told != 2 {
+			t.Errorf("told of %d events, want 2", told)
+		}
+	})
+}
+
+func TestObserver_MayCloseClient(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var c *locktest.Client
+		closed := make(chan error, 1)
+		c = cl.Client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if _, is := e.(redlock.LossEvent); is {
+				closed <- c.Shutdown(context.Background())
+			}
+		}))
+		locktest.Acquire(t, c.Mutex("a", redlock.WithMaxHold(time.Second)))
+		locktest.WantErr(t, <-closed, nil)
+	})
+}
+
+type requestKey struct{}
+
 // request is a context that serves one request after another, as gin's does. Its only value is the number of the request.
 type request struct {
 	context.Context
 	number int
 }
-
-type numberKey struct{}
 
 func (r *request) Value(key any) any {
 	if key == (numberKey{}) {
@@ -489,96 +491,4 @@ func (r *request) Value(key any) any {
 	return r.Context.Value(key)
 }
 
-func TestAnObserverKeepsWhatItNeedsOfAContextThatIsReused(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		c := w.client()
-		defer c.ObserveWith(func(ctx context.Context) context.Context {
-			return context.WithValue(ctx, numberKey{}, ctx.Value(numberKey{}))
-		}, d.observe)()
-		ctx := &request{t.Context(), 1}
-		l, err := c.Mutex("a").Acquire(ctx)
-		wantErr(t, err, nil)
-		_, err = c.Mutex("a").TryAcquire(ctx)
-		wantErr(t, err, redlock.ErrNotAcquired)
-		ctx.number = 2
-		release(t, l)
-		if n := len(d.since(0)); n != 3 {
-			t.Errorf("%d events, want 3", n)
-		}
-		for _, ctx := range append(d.ctxs, l.Context()) {
-			if n := ctx.Value(numberKey{}); n != 1 {
-				t.Errorf("told with the context of request %v, want 1", n)
-			}
-		}
-	})
-}
-
-func TestAnObserverThatPanicsHarmsNobody(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var d diary
-		var log lines
-		c := w.client(log.logger(), redlock.WithObserver(func(context.Context, redlock.Event) { panic("oops") }), redlock.WithObserver(d.observe))
-		release(t, acquire(t, c.Mutex("a")))
-		if got := len(d.since(0)); got != 2 {
-			t.Errorf("the other observer got %d events, want 2", got)
-		}
-		line := `level=ERROR msg="redlock: an observer panicked" panic=oops`
-		wantLines(t, log.since(0), line, line)
-	})
-}
-
-// Nobody waits for an observer, and it cannot fill the memory.
-func TestAnObserverThatHangsHarmsNobody(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
-		var log lines
-		hang := make(chan struct{})
-		told := 0
-		c := w.client(log.logger(), redlock.WithObserver(func(context.Context, redlock.Event) { <-hang; told++ }))
-		invalid := c.Mutex("")
-		_, err := invalid.TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrInvalid)
-		settle() // it hangs
-		for range 1<<16 + 10 {
-			_, _ = invalid.TryAcquire(t.Context())
-		}
-		release(t, acquire(t, c.Mutex("a")))
-		wantLines(t, log.since(0), `level=ERROR msg="redlock: an observer is too slow and misses events; logged once" behind=65536`)
-		wantTook(t, 2*time.Second, func() { wantErr(t, c.Close(), nil) })
-		close(hang)
-		settle()
-		if told != 1<<16+1 {
-			t.Errorf("told of %d events", told)
-		}
-	})
-}
-
-// A test may fail in an observer, which ends the goroutine that called it.
-func TestAnObserverThatEndsItsGoroutineIsCalledAgain(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		told := 0
-		c := w.client(redlock.WithObserver(func(context.Context, redlock.Event) {
-			told++
-			runtime.Goexit()
-		}))
-		release(t, acquire(t, c.Mutex("a")))
-		wantErr(t, c.Shutdown(context.Background()), nil)
-		if told != 2 {
-			t.Errorf("told of %d events, want 2", told)
-		}
-	})
-}
-
-func TestAnObserverMayCloseTheClient(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var c *peer
-		closed := make(chan error, 1)
-		c = w.client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if _, is := e.(redlock.LossEvent); is {
-				closed <- c.Shutdown(context.Background())
-			}
-		}))
-		acquire(t, c.Mutex("a", redlock.WithMaxHold(time.Second)))
-		wantErr(t, <-closed, nil)
-	})
-}
+type numberKey struct{}

@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"errors"
-	"log/slog"
 	"math"
 	"strings"
 	"testing"
@@ -13,12 +12,11 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-const forever = redlock.MaxDuration
-
-func TestOddNamesDoNotCollideWithAnything(t *testing.T) {
+func TestNames_DoNotCollide(t *testing.T) {
 	names := []string{
 		"a", "A", "a ", " a", "a,b", "a:b", "x:fence", "x:redlock:fence", "x", "x}", "{x", "{x}", "{x}y", "y{x}", "{}", "{}x", "}{", "{{x}}",
 		"{lock:x}", "{lock:x}:redlock:fence", "lock:x", ":redlock:fence", "{x}:redlock:fence", "x:redlock:gone:y", ":", "*", "?[a]", "\\",
@@ -26,13 +24,13 @@ func TestOddNamesDoNotCollideWithAnything(t *testing.T) {
 		strings.Repeat("n", redlock.MaxNameLen), strings.Repeat("é", redlock.MaxNameLen/2), strings.Repeat("{", redlock.MaxNameLen),
 	}
 	for _, prefix := range []string{"lock", "p{q}", "a:b", "é"} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client(redlock.WithKeyPrefix(prefix))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client(redlock.WithKeyPrefix(prefix))
 			records := 4 // two of the node, for this prefix and for that of the world
 			if prefix == "lock" {
 				records = 2
 			}
-			release(t, acquire(t, c.Mutex(names[0])))
+			locktest.Release(t, locktest.Acquire(t, c.Mutex(names[0])))
 			synctest.Wait() // now all masters vote, not only two
 			leases := make([]*redlock.Lease, len(names))
 			for i, name := range names {
@@ -42,24 +40,24 @@ func TestOddNamesDoNotCollideWithAnything(t *testing.T) {
 				}
 				leases[i] = l
 			}
-			if n := len(w.nodes[0].Keys()); n != 2*len(names)+records {
+			if n := len(cl.Nodes[0].Keys()); n != 2*len(names)+records {
 				t.Errorf("%d keys for %d names, want a lock and a counter for each, and the records", n, len(names))
 			}
 			for i, l := range leases {
 				if l.Name() != names[i] {
 					t.Errorf("lease of %q, want %q", l.Name(), names[i])
 				}
-				wantErr(t, l.Verify(t.Context()), nil)
-				release(t, l)
+				locktest.WantErr(t, l.Verify(t.Context()), nil)
+				locktest.Release(t, l)
 			}
-			if n := len(w.nodes[0].Keys()); n != len(names)+records {
+			if n := len(cl.Nodes[0].Keys()); n != len(names)+records {
 				t.Errorf("%d keys after the release of %d names, want the counters and the records", n, len(names))
 			}
 		})
 	}
 }
 
-func TestNamesThatAreNotAcceptableAreRefusedBeforeAnyNodeIsAsked(t *testing.T) {
+func TestNames_ValidatedBeforeSend(t *testing.T) {
 	tests := []struct{ prefix, name, says string }{
 		{"lock", "", "empty"},
 		{"lock", strings.Repeat("n", redlock.MaxNameLen+1), "512"},
@@ -67,14 +65,14 @@ func TestNamesThatAreNotAcceptableAreRefusedBeforeAnyNodeIsAsked(t *testing.T) {
 		{"", "{x}:redlock:fence", "{x}:redlock:fence"},
 	}
 	for _, test := range tests {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client(redlock.WithKeyPrefix(test.prefix))
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client(redlock.WithKeyPrefix(test.prefix))
 			m := c.Mutex(test.name)
 			_, err := m.Acquire(t.Context())
 			_, err2 := m.TryAcquire(t.Context())
 			for _, err := range []error{err, err2} {
-				wantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				wantErr(t, err, redlock.ErrInvalidName)
+				locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, redlock.ErrInvalidName)
 				if !strings.Contains(err.Error(), test.says) {
 					t.Errorf("%v does not say %q", err, test.says)
 				}
@@ -82,67 +80,36 @@ func TestNamesThatAreNotAcceptableAreRefusedBeforeAnyNodeIsAsked(t *testing.T) {
 					t.Errorf("an error of %d bytes", len(err.Error()))
 				}
 			}
-			if n := c.lines[0].calls(); n != 0 {
+			if n := c.Links[0].Calls(); n != 0 {
 				t.Errorf("%d calls for a name that is refused", n)
 			}
 		})
 	}
 }
 
-// badOptions are refused both as a client's default and for one lock. The message names the values.
-var badOptions = []struct {
-	name string
-	opt  redlock.Option
-	says []string
-}{
-	{"negative TTL", redlock.WithTTL(-time.Second), []string{"-1s"}},
-	{"bare number as TTL", redlock.WithTTL(30), []string{"30ns", "10ms"}},
-	{"TTL just too short", redlock.WithTTL(redlock.MinDuration - 1), []string{"10ms"}},
-	{"negative wait", redlock.WithWait(-time.Second), []string{"-1s"}},
-	{"bare number as wait", redlock.WithWait(30), []string{"30ns", "10ms"}},
-	{"negative extend interval", redlock.WithExtendInterval(-time.Second), []string{"-1s"}},
-	{"bare number as extend interval", redlock.WithExtendInterval(30), []string{"30ns"}},
-	{"extend interval of the TTL", redlock.WithExtendInterval(ttl), []string{"10s"}},
-	{"extend interval above the TTL", redlock.WithExtendInterval(ttl + time.Second), []string{"11s", "10s"}},
-	{"extend interval without room for the node timeout", redlock.WithExtendInterval(valid(ttl) - limit + 1), []string{"100ms", "10s"}},
-	{"endless extend interval", redlock.WithExtendInterval(forever), []string{"10s"}},
-	{"negative max hold", redlock.WithMaxHold(-time.Second), []string{"-1s"}},
-	{"bare number as max hold", redlock.WithMaxHold(30), []string{"30ns"}},
-	{"negative fence idle TTL", redlock.WithFenceIdleTTL(-time.Second), []string{"-1s"}},
-	{"bare number as fence idle TTL", redlock.WithFenceIdleTTL(30), []string{"30ns"}},
-	{"negative attempts", redlock.WithRetry(redlock.RetryPolicy{Attempts: -1}), []string{"-1"}},
-	{"negative delay", redlock.WithRetry(redlock.RetryPolicy{Delay: -time.Second}), []string{"-1s"}},
-	{"bare number as delay", redlock.WithRetry(redlock.RetryPolicy{Delay: 30}), []string{"30ns"}},
-	{"negative jitter", redlock.WithRetry(redlock.RetryPolicy{Jitter: -time.Second}), []string{"-1s"}},
-	{"jitter above the delay", redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second, Jitter: 2 * time.Second}), []string{"1s", "2s"}},
-	{"negative multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: -1}), []string{"-1"}},
-	{"no number as multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: math.NaN()}), []string{"NaN"}},
-	{"negative max delay", redlock.WithRetry(redlock.RetryPolicy{MaxDelay: -time.Second}), []string{"-1s"}},
-}
-
-func TestOptionsThatAreNotAcceptableAreRefusedByNew(t *testing.T) {
+func TestOptions_InvalidDefaults(t *testing.T) {
 	for _, test := range badOptions {
 		t.Run(test.name, func(t *testing.T) {
-			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, redlock.WithNodeTimeout(limit), test.opt)
+			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, redlock.WithNodeTimeout(locktest.NodeTimeout), test.opt)
 			wantInvalid(t, err, test.says)
 		})
 	}
 }
 
-func TestOptionsOfALockThatAreNotAcceptableAreRefusedByItsFirstCall(t *testing.T) {
+func TestOptions_InvalidForLock(t *testing.T) {
 	for _, test := range badOptions {
 		t.Run(test.name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
 				m := c.Mutex("a", test.opt)
 				_, err := m.Acquire(t.Context())
 				wantInvalid(t, err, test.says)
 				_, err = m.TryAcquire(t.Context())
 				wantInvalid(t, err, test.says)
-				wantInvalid(t, redlock.Do(t.Context(), m, nothing), test.says)
-				ran, err := redlock.TryDo(t.Context(), m, nothing)
+				wantInvalid(t, redlock.Do(t.Context(), m, locktest.Noop), test.says)
+				ran, err := redlock.TryDo(t.Context(), m, locktest.Noop)
 				wantInvalid(t, err, test.says)
-				if n := c.lines[0].calls(); ran || n != 0 {
+				if n := c.Links[0].Calls(); ran || n != 0 {
 					t.Errorf("ran: %v, calls: %d", ran, n)
 				}
 			})
@@ -150,7 +117,7 @@ func TestOptionsOfALockThatAreNotAcceptableAreRefusedByItsFirstCall(t *testing.T
 	}
 }
 
-func TestOptionsOfAClientThatAreNotAcceptableAreRefused(t *testing.T) {
+func TestOptions_InvalidForClient(t *testing.T) {
 	tests := []struct {
 		name string
 		opts []redlock.ClientOption
@@ -177,8 +144,8 @@ func TestOptionsOfAClientThatAreNotAcceptableAreRefused(t *testing.T) {
 }
 
 // What is not set must not be a trap.
-func TestNilOptionsDoNotPanic(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestOptions_NilDoesNotPanic(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, open := range []func() error{
 			func() error {
 				c, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, nil)
@@ -187,7 +154,7 @@ func TestNilOptionsDoNotPanic(t *testing.T) {
 				}
 				return err
 			},
-			func() error { _, err := w.client().Mutex("a", nil).TryAcquire(t.Context()); return err },
+			func() error { _, err := cl.Client().Mutex("a", nil).TryAcquire(t.Context()); return err },
 		} {
 			if err := open(); err != nil && !errors.Is(err, redlock.ErrInvalid) {
 				t.Error(err)
@@ -197,16 +164,16 @@ func TestNilOptionsDoNotPanic(t *testing.T) {
 		if err == nil {
 			defer c.Close()
 		}
-		wantErr(t, err, nil)
+		locktest.WantErr(t, err, nil)
 	})
 }
 
-func TestOptionsOfOneLockDoNotLeak(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithTTL(2 * time.Second))
-		wantHeld(t, acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(true))), valid(time.Minute))
-		l := acquire(t, c.Mutex("b"))
-		wantHeld(t, l, valid(2*time.Second))
+func TestOptions_ScopedToLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithTTL(2 * time.Second))
+		locktest.WantHeld(t, locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(true))), locktest.Validity(time.Minute))
+		l := locktest.Acquire(t, c.Mutex("b"))
+		locktest.WantHeld(t, l, locktest.Validity(2*time.Second))
 		if l.AutoExtending() {
 			t.Error("the option of another lock came over")
 		}
@@ -214,28 +181,28 @@ func TestOptionsOfOneLockDoNotLeak(t *testing.T) {
 }
 
 // Options come from a struct whose fields are not all set, and one lock does without what its client has set.
-func TestZeroStandsForTheDefault(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithDriftFactor(0), redlock.WithNodeTimeout(0), redlock.WithMaxTTL(0), redlock.WithTTL(5*time.Second),
+func TestOptions_ZeroMeansDefault(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithDriftFactor(0), redlock.WithNodeTimeout(0), redlock.WithMaxTTL(0), redlock.WithTTL(5*time.Second),
 			redlock.WithMinHold(10*time.Second), redlock.WithMaxHold(20*time.Second), redlock.WithWait(time.Second), redlock.WithExtendInterval(time.Second))
 		m := c.Mutex("a", redlock.WithTTL(0), redlock.WithMinHold(0), redlock.WithMaxHold(0), redlock.WithWait(0), redlock.WithExtendInterval(0))
-		l := acquire(t, m)
-		wantHeld(t, l, valid(ttl))
-		wantErr(t, l.Extend(t.Context(), time.Minute), nil)
-		time.AfterFunc(30*time.Second, func() { release(t, l) })
-		wantTook(t, 30*time.Second, func() { acquire(t, m) })
+		l := locktest.Acquire(t, m)
+		locktest.WantHeld(t, l, locktest.Validity(ttl))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
+		time.AfterFunc(30*time.Second, func() { locktest.Release(t, l) })
+		locktest.WantElapsed(t, 30*time.Second, func() { locktest.Acquire(t, m) })
 	})
 }
 
-func TestTheLastOfTwoOptionsCounts(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a", redlock.WithTTL(time.Second), redlock.WithTTL(time.Minute))
-		wantHeld(t, acquire(t, m), valid(time.Minute))
+func TestOptions_LastWins(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a", redlock.WithTTL(time.Second), redlock.WithTTL(time.Minute))
+		locktest.WantHeld(t, locktest.Acquire(t, m), locktest.Validity(time.Minute))
 	})
 }
 
 // Whoever means "for ever" writes the greatest duration there is. It is refused, or it works.
-func TestTheGreatestDurationDoesNotOverflow(t *testing.T) {
+func TestOptions_MaxDurationDoesNotOverflow(t *testing.T) {
 	tests := map[string]redlock.Option{
 		"TTL":            redlock.WithTTL(forever),
 		"TTL of years":   redlock.WithTTL(forever / 4),
@@ -248,20 +215,20 @@ func TestTheGreatestDurationDoesNotOverflow(t *testing.T) {
 	}
 	for name, opt := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l, err := w.client().Mutex("a", opt).Acquire(t.Context())
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l, err := cl.Client().Mutex("a", opt).Acquire(t.Context())
 				if errors.Is(err, redlock.ErrInvalid) {
 					return
 				}
-				wantErr(t, err, nil)
+				locktest.WantErr(t, err, nil)
 				time.Sleep(time.Second)
-				if l.Validity() < valid(ttl)-time.Second {
+				if l.Validity() < locktest.Validity(ttl)-time.Second {
 					t.Errorf("validity %v", l.Validity())
 				}
-				w.wantLocks(3)
+				cl.WantLocks(3)
 				token := l.Token()
-				release(t, l)
-				if next := acquire(t, w.client().Mutex("a")); next.Token() <= token {
+				locktest.Release(t, l)
+				if next := locktest.Acquire(t, cl.Client().Mutex("a")); next.Token() <= token {
 					t.Errorf("token %d after %d", next.Token(), token)
 				}
 			})
@@ -269,64 +236,12 @@ func TestTheGreatestDurationDoesNotOverflow(t *testing.T) {
 	}
 }
 
-func TestALongWaitWithTheGreatestDelayEndsWhenTheLockIsFree(t *testing.T) {
-	for _, p := range []redlock.RetryPolicy{
-		{Delay: forever},
-		{Delay: time.Second, Multiplier: 1e300, MaxDelay: forever},
-		{Delay: time.Second, Multiplier: math.Inf(1)},
-	} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			holder := w.client()
-			acquire(t, holder.Mutex("a"))
-			holder.meddle(cut)
-			if d := took(func() { acquire(t, w.client(redlock.WithRetry(p)).Mutex("a")) }); d > ttl+time.Second {
-				t.Errorf("acquired after %v", d)
-			}
-		})
-	}
-}
-
-func TestSecretsAreNotLogged(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		var log strings.Builder
-		c := w.client(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
-		l := acquire(t, c.Mutex("secret-free"))
-		_, err := c.Mutex("secret-free").TryAcquire(t.Context())
-		time.Sleep(ttl)
-		wantOver(t, l, redlock.ErrLeaseLost)
-		_ = c.Close()
-		synctest.Wait()
-		for what, text := range map[string]string{"log": log.String(), "error": err.Error()} {
-			if strings.Contains(text, l.Holder()) {
-				t.Errorf("the %s shows the holder's id: %s", what, text)
-			}
-		}
-		if !strings.Contains(log.String(), "secret-free") {
-			t.Errorf("a lease was lost and the log says nothing: %q", log.String())
-		}
-	})
-}
-
-func threeNodes() []node.Node {
-	return []node.Node{memnode.New("n1", limit), memnode.New("n2", limit), memnode.New("n3", limit)}
-}
-
-func wantInvalid(t *testing.T, err error, says []string) {
-	t.Helper()
-	wantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-	for _, s := range says {
-		if !strings.Contains(err.Error(), s) {
-			t.Errorf("%v does not say %s", err, s)
-		}
-	}
-}
-
 // What is beyond all reason must not overflow into its opposite.
-func TestDurationsAboveTheGreatestAreRefused(t *testing.T) {
+func TestOptions_RejectsExcessiveDurations(t *testing.T) {
 	const endless = time.Duration(math.MaxInt64)
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.guard = unguarded
-		c := w.client()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
+		c := cl.Client()
 		for name, opt := range map[string]redlock.Option{
 			"TTL": redlock.WithTTL(endless), "wait": redlock.WithWait(endless), "interval": redlock.WithExtendInterval(endless),
 			"max hold": redlock.WithMaxHold(endless), "idle TTL": redlock.WithFenceIdleTTL(endless),
@@ -338,9 +253,75 @@ func TestDurationsAboveTheGreatestAreRefused(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		l := acquire(t, c.Mutex("a", redlock.WithTTL(redlock.MaxDuration), redlock.WithFenceIdleTTL(redlock.MaxDuration)))
-		wantErr(t, l.Extend(t.Context(), endless), redlock.ErrInvalid)
-		wantErr(t, l.Extend(t.Context(), redlock.MaxDuration), nil)
-		release(t, l)
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(redlock.MaxDuration), redlock.WithFenceIdleTTL(redlock.MaxDuration)))
+		locktest.WantErr(t, l.Extend(t.Context(), endless), redlock.ErrInvalid)
+		locktest.WantErr(t, l.Extend(t.Context(), redlock.MaxDuration), nil)
+		locktest.Release(t, l)
 	})
+}
+
+func TestOptions_TTLTruncatedToMilliseconds(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Second+999*time.Microsecond)))
+		if v := l.Validity(); v > locktest.Validity(time.Second) {
+			t.Errorf("validity %v, more than the nodes' second is worth", v)
+		}
+	})
+}
+
+func TestOptions_PrefixesIsolateLocks(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.Acquire(t, cl.Client(redlock.WithKeyPrefix("")).Mutex("a"))
+		locktest.Acquire(t, cl.Client(redlock.WithKeyPrefix("other")).Mutex("a"))
+		_, err := cl.Client(redlock.WithKeyPrefix("lock")).Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		_, err = cl.Client(redlock.WithKeyPrefix("")).Mutex("lock:a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired) // as documented, the key is PREFIX:NAME
+	})
+}
+
+// badOptions are refused both as a client's default and for one lock. The message names the values.
+var badOptions = []struct {
+	name string
+	opt  redlock.Option
+	says []string
+}{
+	{"negative TTL", redlock.WithTTL(-time.Second), []string{"-1s"}},
+	{"bare number as TTL", redlock.WithTTL(30), []string{"30ns", "10ms"}},
+	{"TTL just too short", redlock.WithTTL(redlock.MinDuration - 1), []string{"10ms"}},
+	{"negative wait", redlock.WithWait(-time.Second), []string{"-1s"}},
+	{"bare number as wait", redlock.WithWait(30), []string{"30ns", "10ms"}},
+	{"negative extend interval", redlock.WithExtendInterval(-time.Second), []string{"-1s"}},
+	{"bare number as extend interval", redlock.WithExtendInterval(30), []string{"30ns"}},
+	{"extend interval of the TTL", redlock.WithExtendInterval(ttl), []string{"10s"}},
+	{"extend interval above the TTL", redlock.WithExtendInterval(ttl + time.Second), []string{"11s", "10s"}},
+	{"extend interval without room for the node timeout", redlock.WithExtendInterval(locktest.Validity(ttl) - locktest.NodeTimeout + 1), []string{"100ms", "10s"}},
+	{"endless extend interval", redlock.WithExtendInterval(forever), []string{"10s"}},
+	{"negative max hold", redlock.WithMaxHold(-time.Second), []string{"-1s"}},
+	{"bare number as max hold", redlock.WithMaxHold(30), []string{"30ns"}},
+	{"negative fence idle TTL", redlock.WithFenceIdleTTL(-time.Second), []string{"-1s"}},
+	{"bare number as fence idle TTL", redlock.WithFenceIdleTTL(30), []string{"30ns"}},
+	{"negative attempts", redlock.WithRetry(redlock.RetryPolicy{Attempts: -1}), []string{"-1"}},
+	{"negative delay", redlock.WithRetry(redlock.RetryPolicy{Delay: -time.Second}), []string{"-1s"}},
+	{"bare number as delay", redlock.WithRetry(redlock.RetryPolicy{Delay: 30}), []string{"30ns"}},
+	{"negative jitter", redlock.WithRetry(redlock.RetryPolicy{Jitter: -time.Second}), []string{"-1s"}},
+	{"jitter above the delay", redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second, Jitter: 2 * time.Second}), []string{"1s", "2s"}},
+	{"negative multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: -1}), []string{"-1"}},
+	{"no number as multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: math.NaN()}), []string{"NaN"}},
+	{"negative max delay", redlock.WithRetry(redlock.RetryPolicy{MaxDelay: -time.Second}), []string{"-1s"}},
+}
+
+func threeNodes() []node.Node {
+	return []node.Node{memnode.New("n1", locktest.NodeTimeout), memnode.New("n2", locktest.NodeTimeout), memnode.New("n3", locktest.NodeTimeout)}
+}
+
+func wantInvalid(t *testing.T, err error, says []string) {
+	t.Helper()
+	locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	for _, s := range says {
+		if !strings.Contains(err.Error(), s) {
+			t.Errorf("%v does not say %s", err, s)
+		}
+	}
 }

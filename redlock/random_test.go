@@ -4,18 +4,313 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
+func TestRandomFaults_Mutex(t *testing.T) {
+	t.Parallel()
+	tests := map[string]struct {
+		nodes int
+		wipes bool
+		skew  time.Duration
+	}{
+		"three nodes that forget":                {3, true, 0},
+		"five nodes that forget":                 {5, true, 0},
+		"three nodes, clocks that are hours off": {3, false, time.Hour},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			for range 2 {
+				seed := rand.Uint64()
+				locktest.Run(t, test.nodes, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = locktest.MaxTTL(longestTTL)
+					rnd := rand.New(rand.NewPCG(seed, 5))
+					h := &history{t: t, seed: seed, live: map[string]map[*redlock.Lease]bool{}, tokens: map[string]fencing.Token{}}
+					var clients []*locktest.Client
+					for i := range 5 {
+						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-2)*test.skew)))
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), historyLength)
+					defer cancel()
+					var wg sync.WaitGroup
+					for i, c := range clients {
+						wg.Go(func() { h.work(ctx, c, rand.New(rand.NewPCG(seed, uint64(i)))) })
+					}
+					injectRandomFaults(ctx, cl, clients, rnd, func(n *memnode.Node) {
+						if test.wipes {
+							n.Wipe()
+						}
+					})
+					wg.Wait()
+					h.finish(cl)
+				})
+			}
+		})
+	}
+}
+
+// I1, I3 and I7 of all primitives, through random failures of one node at a time; and nothing is left when all is over.
+func TestRandomFaults_AllPrimitives(t *testing.T) {
+	t.Parallel()
+	for name, h := range primitives {
+		for _, nodes := range []int{3, 5} {
+			t.Run(fmt.Sprint(name, ", ", nodes, " nodes"), func(t *testing.T) {
+				seed := rand.Uint64()
+				locktest.Run(t, nodes, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = locktest.MaxTTL(longestTTL)
+					c := &invariantChecker{
+						t: t, seed: seed, maxHolders: h.maxHolders, ordered: h.ordered, maxHold: 300 * time.Millisecond,
+						live: map[*redlock.Lease]trackedLease{}, tokens: map[string]bool{}, last: map[string]fencing.Token{},
+					}
+					var clients []*locktest.Client
+					for range 6 {
+						clients = append(clients, cl.Client())
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), historyLength)
+					defer cancel()
+					var wg sync.WaitGroup
+					for i, p := range clients {
+						rnd := rand.New(rand.NewPCG(seed, uint64(i)))
+						wg.Go(func() {
+							c.work(ctx, func() (redlock.Locker, trackedLease) {
+								ttl := []time.Duration{500 * time.Millisecond, time.Second, longestTTL}[rnd.IntN(3)]
+								return h.newLock(p.Client, rnd, []redlock.Option{redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0)})
+							}, rnd)
+						})
+					}
+					injectRandomFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 99)), evictMetadata)
+					wg.Wait()
+					c.finish(cl)
+				})
+			})
+		}
+	}
+}
+
+// I1, I2, I3 and I5 on real masters, of which one at a time is frozen, or killed and started again empty: never two that
+// exclude each other, tokens increase, everyone is served in the end, and nothing is left. With REDLOCK_SOAK (make soak) it goes on
+// for so long, with more clients; afterwards memory and goroutines are what they were, for which no other test may run.
+func TestRandomFaults_RealMasters(t *testing.T) {
+	t.Parallel()
+	redistest.Require(t)
+	for name, p := range primitives {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			soak := os.Getenv("REDLOCK_SOAK")
+			if soak == "" {
+				contend(t, p, 3*time.Second, 4)
+				return
+			}
+			d, err := time.ParseDuration(soak)
+			if err != nil {
+				t.Fatalf("REDLOCK_SOAK: %v", err)
+			}
+			memory, goroutines := footprint()
+			t.Run("soak", func(t *testing.T) { contend(t, p, d, 64) })
+			redistest.Eventually(t, "memory and goroutines are back", func() bool {
+				m, g := footprint()
+				return m < memory+1<<20 && g <= goroutines
+			})
+		})
+	}
+}
+
+// use is one lease of a census.
+type trackedLease struct {
+	lease *redlock.Lease
+	names []string
+	reads bool
+}
+
+// census watches the leases of one primitive in one world: at every grant it counts who has what, by the leases' own
+// deadlines.
+type invariantChecker struct {
+	t          *testing.T
+	seed       uint64
+	maxHolders int           // how many may have one name at a time, readers apart
+	ordered    bool          // tokens grow: every lease excludes every other
+	maxHold    time.Duration // the longest hold, and twice that if it is extended
+	// masters tells what the masters know; nil: nobody asks them
+	dumpMasters func() string
+
+	mu     sync.Mutex
+	live   map[*redlock.Lease]trackedLease // until their release begins
+	tokens map[string]bool                 // by name and token
+	last   map[string]fencing.Token        // by name, of leases that exclude all others
+	grants int
+}
+
+func (c *invariantChecker) granted(u trackedLease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.live[u.lease] = u
+	c.grants++
+	token := u.lease.Token()
+	for _, name := range u.names {
+		readers, others := 0, 0
+		for _, v := range c.live {
+			switch {
+			case !slices.Contains(v.names, name) || v.lease.Validity() == 0:
+			case v.reads:
+				readers++
+			default:
+				others++
+			}
+		}
+		if others > c.maxHolders || others > 0 && readers > 0 {
+			c.t.Errorf("seed %d, %v: %q has %d holders and %d readers%s", c.seed, time.Now(), name, others, readers, c.dump())
+		}
+		if token <= c.last[name] && u.lease.Validity() > 0 { // else its successor may have come here first
+			c.t.Errorf("seed %d, %v: token %d of %q after %d", c.seed, time.Now(), token, name, c.last[name])
+		}
+		if c.ordered && !u.reads {
+			c.last[name] = max(c.last[name], token)
+		}
+		stamp := fmt.Sprint(name, " ", token)
+		if c.tokens[stamp] {
+			c.t.Errorf("seed %d: two leases of %q have the token %d", c.seed, name, token)
+		}
+		c.tokens[stamp] = true
+	}
+}
+
+// evidence tells what the leases and the masters say, if there is somebody to ask.
+func (c *invariantChecker) dump() string {
+	if c.dumpMasters == nil {
+		return ""
+	}
+	var b strings.Builder
+	for l, u := range c.live {
+		fmt.Fprintf(&b, "\nlease %s of %v, reads %v, token %d, valid for %v", l.Holder(), u.names, u.reads, l.Token(), l.Validity())
+	}
+	return b.String() + c.dumpMasters()
+}
+
+func (c *invariantChecker) ended(l *redlock.Lease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.live, l)
+}
+
+// work acquires, holds and releases until ctx ends.
+func (c *invariantChecker) work(ctx context.Context, handle func() (redlock.Locker, trackedLease), rnd *rand.Rand) {
+	for ctx.Err() == nil {
+		l, u := handle()
+		attempt, cancel := context.WithTimeout(ctx, time.Duration(rnd.IntN(3000))*time.Millisecond)
+		acquire := l.Acquire
+		if rnd.IntN(4) == 0 {
+			acquire = l.TryAcquire
+		}
+		lease, err := acquire(attempt)
+		cancel()
+		if err != nil {
+			locktest.Sleep(ctx, time.Duration(rnd.IntN(50))*time.Millisecond)
+			continue
+		}
+		u.lease = lease
+		c.granted(u)
+		locktest.Sleep(lease.Context(), time.Duration(rnd.Int64N(int64(c.maxHold))))
+		if rnd.IntN(4) == 0 {
+			_ = lease.Extend(ctx, time.Duration(rnd.IntN(1000)+10)*time.Millisecond)
+			locktest.Sleep(lease.Context(), time.Duration(rnd.Int64N(int64(c.maxHold))))
+		}
+		if rnd.IntN(10) == 0 {
+			lease.StopAutoExtend() // and forget it
+			continue
+		}
+		c.ended(lease)
+		_ = lease.Release(ctx)
+	}
+}
+
+// finish checks what is left when all is over and healthy again.
+func (c *invariantChecker) finish(cl *locktest.Cluster) {
+	c.t.Helper()
+	if c.grants < int(historyLength/time.Second) { // through all troubles there were 45 and more
+		c.t.Errorf("seed %d: only %d grants in %v", c.seed, c.grants, historyLength)
+	}
+	time.Sleep(5 * longestTTL) // some leases were never released, some tickets not removed
+	if left := append(cl.Locks(), cl.LeakedKeys()...); len(left) > 0 {
+		c.t.Errorf("seed %d: left behind: %q", c.seed, left)
+	}
+	if c.t.Failed() {
+		c.t.Errorf("seed %d", c.seed)
+	}
+}
+
+// serve acquires and releases once more, when all is healthy again: whoever waits gets in.
+func (c *invariantChecker) serve(l redlock.Locker, u trackedLease) {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	lease, err := l.Acquire(ctx)
+	if err != nil {
+		c.t.Errorf("seed %d: not served when all is over: %v", c.seed, err)
+		return
+	}
+	u.lease = lease
+	c.granted(u)
+	c.ended(lease)
+	_ = lease.Release(ctx)
+}
+
+// primitive is what contends in a random history: of returns a handle of a client on it.
+type primitive struct {
+	maxHolders int
+	ordered    bool
+	newLock    func(c *redlock.Client, rnd *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease)
+}
+
+var primitives = map[string]primitive{
+	"fair mutex": {1, true, func(c *redlock.Client, rnd *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease) {
+		return c.Mutex("x", append(opts, redlock.WithFair(rnd.IntN(4) > 0))...), trackedLease{names: []string{"x"}}
+	}},
+	"groups": {1, true, func(c *redlock.Client, rnd *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease) {
+		names := []string{"a", "b", "c", "d"}
+		rnd.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		names = names[:1+rnd.IntN(3)]
+		return c.Group(names, append(opts, redlock.WithFair(rnd.IntN(2) == 0))...), trackedLease{names: names}
+	}},
+	"semaphore of two": {2, false, func(c *redlock.Client, _ *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease) {
+		return c.Semaphore("x", 2, opts...), trackedLease{names: []string{"x"}}
+	}},
+	"semaphore of one": {1, true, func(c *redlock.Client, _ *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease) {
+		return c.Semaphore("x", 1, opts...), trackedLease{names: []string{"x"}}
+	}},
+	"readers and writers": {1, true, func(c *redlock.Client, rnd *rand.Rand, opts []redlock.Option) (redlock.Locker, trackedLease) {
+		rw := c.RWMutex("x", opts...)
+		if rnd.IntN(3) > 0 {
+			return rw.Reader(), trackedLease{names: []string{"x"}, reads: true}
+		}
+		return rw.Writer(), trackedLease{names: []string{"x"}}
+	}},
+}
+
+// forget makes a node forget all but its holds.
+func evictMetadata(n *memnode.Node) {
+	for _, key := range n.Keys() {
+		for _, kind := range []string{":fence", ":line", ":seats", ":next"} {
+			if strings.Contains(key, kind) {
+				n.Evict(key)
+			}
+		}
+	}
+}
+
 const (
-	longestTTL = 2 * time.Second
-	season     = 20 * time.Second // how long a random history lasts
+	longestTTL    = 2 * time.Second
+	historyLength = 20 * time.Second // how long a random history lasts
 )
 
 // history watches all leases of one world. I1 and I3 are checked at every grant.
@@ -55,7 +350,7 @@ func (h *history) ended(l *redlock.Lease) {
 }
 
 // work acquires, holds and releases until ctx ends.
-func (h *history) work(ctx context.Context, c *peer, rnd *rand.Rand) {
+func (h *history) work(ctx context.Context, c *locktest.Client, rnd *rand.Rand) {
 	for ctx.Err() == nil {
 		ttl := []time.Duration{500 * time.Millisecond, time.Second, longestTTL}[rnd.IntN(3)]
 		m := c.Mutex(fmt.Sprint("name", rnd.IntN(2)), redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0))
@@ -67,7 +362,7 @@ func (h *history) work(ctx context.Context, c *peer, rnd *rand.Rand) {
 		}
 		h.granted(l)
 		for range rnd.IntN(4) {
-			pause(l.Context(), time.Duration(rnd.IntN(600))*time.Millisecond)
+			locktest.Sleep(l.Context(), time.Duration(rnd.IntN(600))*time.Millisecond)
 			switch rnd.IntN(4) {
 			case 0:
 				_ = l.Verify(ctx)
@@ -84,25 +379,35 @@ func (h *history) work(ctx context.Context, c *peer, rnd *rand.Rand) {
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+// finish checks what is left when all is over and healthy again.
+func (h *history) finish(cl *locktest.Cluster) {
+	h.t.Helper()
+	if h.grants < int(historyLength/time.Second) { // through all troubles there were 40 and more
+		h.t.Errorf("seed %d: only %d grants in %v", h.seed, h.grants, historyLength)
+	}
+	time.Sleep(longestTTL) // some leases were never released
+	cl.WantFree()
+	if h.t.Failed() {
+		h.t.Errorf("seed %d", h.seed)
+	}
+	time.Sleep(2 * longestTTL)
+	if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+		h.t.Errorf("seed %d: left behind: %q", h.seed, leaked)
 	}
 }
 
 // trouble lets one master at a time fail, with pauses in which every lease has ended or was repaired.
-func trouble(ctx context.Context, w *world, clients []*peer, rnd *rand.Rand, wipe func(n *memnode.Node)) {
+func injectRandomFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, wipe func(n *memnode.Node)) {
 	for ctx.Err() == nil {
-		i := rnd.IntN(len(w.nodes))
-		mend := fail(w.nodes[i], i, clients, rnd, wipe)
-		pause(ctx, time.Duration(rnd.IntN(4000))*time.Millisecond)
-		mend()
-		pause(ctx, longestTTL+500*time.Millisecond)
+		i := rnd.IntN(len(cl.Nodes))
+		heal := injectRandomFault(cl.Nodes[i], i, clients, rnd, wipe)
+		locktest.Sleep(ctx, time.Duration(rnd.IntN(4000))*time.Millisecond)
+		heal()
+		locktest.Sleep(ctx, longestTTL+500*time.Millisecond)
 	}
 }
 
-func fail(n *memnode.Node, i int, clients []*peer, rnd *rand.Rand, wipe func(n *memnode.Node)) (mend func()) {
+func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *rand.Rand, wipe func(n *memnode.Node)) (heal func()) {
 	switch rnd.IntN(6) {
 	case 0:
 		n.Stop()
@@ -111,77 +416,105 @@ func fail(n *memnode.Node, i int, clients []*peer, rnd *rand.Rand, wipe func(n *
 		n.Freeze()
 		return n.Thaw
 	case 2:
-		n.Delay(time.Duration(rnd.IntN(int(3 * limit))))
+		n.Delay(time.Duration(rnd.IntN(int(3 * locktest.NodeTimeout))))
 		return func() { n.Delay(0) }
 	case 3:
 		wipe(n)
 		return func() {}
 	}
 	for _, c := range clients { // each has trouble of its own with that node
-		c.lines[i].meddle([]meddler{nil, cut, deafen}[rnd.IntN(3)])
+		c.Links[i].Inject([]locktest.Injector{nil, locktest.Disconnect, locktest.DropReply}[rnd.IntN(3)])
 	}
 	return func() {
 		for _, c := range clients {
-			c.lines[i].meddle(nil)
+			c.Links[i].Inject(nil)
 		}
 	}
 }
 
-func TestRandomHistoriesKeepExclusionAndTokensAndLeaveNothing(t *testing.T) {
-	t.Parallel()
-	tests := map[string]struct {
-		nodes int
-		wipes bool
-		skew  time.Duration
-	}{
-		"three nodes that forget":                {3, true, 0},
-		"five nodes that forget":                 {5, true, 0},
-		"three nodes, clocks that are hours off": {3, false, time.Hour},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			for range 2 {
-				seed := rand.Uint64()
-				bubble(t, test.nodes, func(t *testing.T, w *world) {
-					w.guard = maxTTL(longestTTL)
-					rnd := rand.New(rand.NewPCG(seed, 5))
-					h := &history{t: t, seed: seed, live: map[string]map[*redlock.Lease]bool{}, tokens: map[string]fencing.Token{}}
-					var clients []*peer
-					for i := range 5 {
-						clients = append(clients, w.clientWith(skewed(time.Duration(i-2)*test.skew)))
-					}
-					ctx, cancel := context.WithTimeout(t.Context(), season)
-					defer cancel()
-					var wg sync.WaitGroup
-					for i, c := range clients {
-						wg.Go(func() { h.work(ctx, c, rand.New(rand.NewPCG(seed, uint64(i)))) })
-					}
-					trouble(ctx, w, clients, rnd, func(n *memnode.Node) {
-						if test.wipes {
-							n.Wipe()
-						}
-					})
-					wg.Wait()
-					h.finish(w)
-				})
-			}
-		})
-	}
+// footprint returns the bytes on the heap that are in use, and the number of goroutines.
+func footprint() (memory uint64, goroutines int) {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapAlloc, runtime.NumGoroutine()
 }
 
-// finish checks what is left when all is over and healthy again.
-func (h *history) finish(w *world) {
-	h.t.Helper()
-	if h.grants < int(season/time.Second) { // through all troubles there were 40 and more
-		h.t.Errorf("seed %d: only %d grants in %v", h.seed, h.grants, season)
+// contend lets two workers of each client contend for d, while masters fail.
+func contend(t *testing.T, p primitive, d time.Duration, n int) {
+	t.Helper()
+	seed := rand.Uint64()
+	servers := redistest.Start(t, 3)
+	c := &invariantChecker{
+		t: t, seed: seed, maxHolders: p.maxHolders, ordered: p.ordered, maxHold: 20 * time.Millisecond,
+		live: map[*redlock.Lease]trackedLease{}, tokens: map[string]bool{}, last: map[string]fencing.Token{},
+		dumpMasters: func() string { return dumpServers(servers) },
 	}
-	time.Sleep(longestTTL) // some leases were never released
-	w.wantFree()
-	if h.t.Failed() {
-		h.t.Errorf("seed %d", h.seed)
+	opts := append(locktest.MaxTTL(time.Second), redlock.WithNodeTimeout(100*time.Millisecond))
+	clients := locktest.OpenMany(t, n, servers, opts...)
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i := range 2 * n {
+		rnd := rand.New(rand.NewPCG(seed, uint64(i)))
+		handle := func() (redlock.Locker, trackedLease) {
+			ttl := []time.Duration{500 * time.Millisecond, time.Second}[rnd.IntN(2)]
+			return p.newLock(clients[i%n], rnd, []redlock.Option{redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0)})
+		}
+		wg.Go(func() { c.work(ctx, handle, rnd) })
 	}
-	time.Sleep(2 * longestTTL)
-	if litter := w.litter(); len(litter) > 0 {
-		h.t.Errorf("seed %d: left behind: %q", h.seed, litter)
+	injectServerFaults(ctx, t, locktest.Open(t, servers, opts...), servers, rand.New(rand.NewPCG(seed, 99)))
+	wg.Wait()
+	// Not before every lease has ended: this client also gets locks from a master that has forgotten one.
+	calm := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(15*time.Second))
+	for i := range 2 * n {
+		wg.Go(func() { c.serve(p.newLock(calm, rand.New(rand.NewPCG(seed, uint64(100+i))), nil)) })
+	}
+	wg.Wait()
+	t.Logf("%d grants", c.grants)
+	locktest.AwaitNoLeaks(t, servers)
+	redistest.Eventually(t, "nobody listens", func() bool {
+		return len(servers[0].DB.PubSubChannels(context.Background(), "*").Val()) == 0
+	})
+}
+
+// holdsOf tells what is on the servers that answer, by their own clocks.
+func dumpServers(servers []*redistest.Server) string {
+	var b strings.Builder
+	for _, s := range servers {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		now, err := s.DB.Time(ctx).Result()
+		fmt.Fprintf(&b, "\n%s at %d (%v)", s.Addr, now.UnixMilli(), err)
+		keys, _ := s.DB.Keys(ctx, "*").Result()
+		for _, key := range keys {
+			value, err := s.DB.Get(ctx, key).Result()
+			if err != nil { // it is no string
+				for _, m := range s.DB.ZRangeWithScores(ctx, key, 0, -1).Val() {
+					value += fmt.Sprintf("%v: %.0f, ", m.Member, m.Score)
+				}
+			}
+			fmt.Fprintf(&b, "\n  %s = %s for %v", key, value, s.DB.PTTL(ctx, key).Val())
+		}
+		cancel()
+	}
+	return b.String()
+}
+
+// torment lets one server after the other fail until ctx ends; then all are healthy. One that forgets is back at once, and the
+// next fails only when it votes again.
+func injectServerFaults(ctx context.Context, t *testing.T, probe *redlock.Client, servers []*redistest.Server, rnd *rand.Rand) {
+	for ctx.Err() == nil {
+		s := servers[rnd.IntN(len(servers))]
+		if rnd.IntN(3) > 0 {
+			s.Freeze()
+			locktest.Sleep(ctx, time.Duration(50+rnd.IntN(1500))*time.Millisecond)
+			s.Thaw()
+		} else {
+			s.Kill()
+			s.Restart()
+			s.WaitUp()
+			_ = locktest.AcquireOnAll(t, probe.Mutex("probe"), servers).Release(ctx) // in time or not: it expires soon
+		}
+		locktest.Sleep(ctx, time.Duration(rnd.IntN(500))*time.Millisecond)
 	}
 }

@@ -12,72 +12,74 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestReleaseFreesEveryNodeAndEndsTheLease(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+func TestRelease_FreesEveryNode(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		time.Sleep(ttl)
-		wantTook(t, 0, func() { release(t, l) })
-		wantOver(t, l, redlock.ErrReleased)
+		locktest.WantElapsed(t, 0, func() { locktest.Release(t, l) })
+		locktest.WantEnded(t, l, redlock.ErrReleased)
 		if c := context.Cause(l.Context()); errors.Is(c, redlock.ErrLeaseLost) {
 			t.Errorf("cause %v, nothing was lost", c)
 		}
-		w.wantFree()
-		if litter := w.litter(); len(litter) > 0 {
-			t.Errorf("left behind: %q", litter)
+		cl.WantFree()
+		if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+			t.Errorf("left behind: %q", leaked)
 		}
-		acquire(t, w.client().Mutex("a"))
+		locktest.Acquire(t, cl.Client().Mutex("a"))
 	})
 }
 
-func TestReleaseWorksOnACancelledContext(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
-			n.Delay(limit / 2)
+func TestRelease_IgnoresCancellation(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout / 2)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		l, err := w.client().Mutex("a").Acquire(ctx)
-		wantErr(t, err, nil)
+		l, err := cl.Client().Mutex("a").Acquire(ctx)
+		locktest.WantErr(t, err, nil)
 		cancel()
 		if err := l.Context().Err(); err != nil {
 			t.Errorf("the end of the acquire's context ended the lease: %v", err)
 		}
-		wantErr(t, l.Release(ctx), nil)
-		w.wantFree()
+		locktest.WantErr(t, l.Release(ctx), nil)
+		cl.WantFree()
 	})
 }
 
-func TestReleaseTwiceIsHarmless(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
-		release(t, l)
-		next := acquire(t, c.Mutex("a"))
-		calls := c.lines[0].calls()
-		wantErr(t, l.Release(t.Context()), redlock.ErrReleased, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
-		if n := c.lines[0].calls(); n != calls {
+func TestRelease_Idempotent(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		locktest.Release(t, l)
+		next := locktest.Acquire(t, c.Mutex("a"))
+		calls := c.Links[0].Calls()
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrReleased, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
+		if n := c.Links[0].Calls(); n != calls {
 			t.Errorf("the second release sent %d calls", n-calls)
 		}
-		wantErr(t, next.Verify(t.Context()), nil)
-		wantOver(t, l, redlock.ErrReleased)
+		locktest.WantErr(t, next.Verify(t.Context()), nil)
+		locktest.WantEnded(t, l, redlock.ErrReleased)
 	})
 }
 
-func TestManyReleasesAtOnceAreOneRelease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		for _, n := range w.nodes {
-			n.Delay(limit / 2)
+func TestRelease_ConcurrentCallsReleaseOnce(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout / 2)
 		}
-		l := acquire(t, w.client().Mutex("a"))
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		var mu sync.Mutex
 		var wg sync.WaitGroup
 		var freed int
 		for range 20 {
 			wg.Go(func() {
 				err := l.Release(t.Context())
-				wantOver(t, l, redlock.ErrReleased)
+				locktest.WantEnded(t, l, redlock.ErrReleased)
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {
@@ -91,44 +93,46 @@ func TestManyReleasesAtOnceAreOneRelease(t *testing.T) {
 		if freed != 1 {
 			t.Errorf("%d of 20 releases freed the lock", freed)
 		}
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestReleaseOfAnExpiredLeaseIsQuickAndSaysLost(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.nodes {
+func TestRelease_ExpiredLeaseReportsLoss(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		for _, n := range cl.Nodes {
 			n.Freeze()
 		}
 		time.Sleep(ttl + time.Second)
-		if d := took(func() { wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased) }); d > limit {
+		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased) }); d > locktest.NodeTimeout {
 			t.Errorf("took %v", d)
 		}
-		wantOver(t, l, redlock.ErrLeaseLost)
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 	})
 }
 
-func TestReleaseLeavesTheNextHolderAlone(t *testing.T) {
+func TestRelease_PreservesNextHolder(t *testing.T) {
 	tests := map[string]struct {
-		lose  func(t *testing.T, w *world, l *redlock.Lease)
+		lose  func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease)
 		cause error
 	}{
-		"taken after the expiry": {func(_ *testing.T, _ *world, l *redlock.Lease) { time.Sleep(time.Until(l.Until()) + time.Second) }, redlock.ErrLeaseLost},
-		"taken over unnoticed":   {func(t *testing.T, w *world, l *redlock.Lease) { dropAll(t, w.nodes, l) }, redlock.ErrReleased},
+		"taken after the expiry": {func(_ *testing.T, _ *locktest.Cluster, l *redlock.Lease) {
+			time.Sleep(time.Until(l.Until()) + time.Second)
+		}, redlock.ErrLeaseLost},
+		"taken over unnoticed": {func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Nodes, l) }, redlock.ErrReleased},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a"))
-				test.lose(t, w, l)
-				next := acquire(t, w.client().Mutex("a", redlock.WithTTL(time.Minute)))
-				wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased)
-				wantOver(t, l, test.cause)
-				wantErr(t, next.Verify(t.Context()), nil)
-				w.wantLocks(3)
-				for _, n := range w.nodes {
-					if d := left(t, n, "a"); d != time.Minute {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, cl.Client().Mutex("a"))
+				test.lose(t, cl, l)
+				next := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Minute)))
+				locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased)
+				locktest.WantEnded(t, l, test.cause)
+				locktest.WantErr(t, next.Verify(t.Context()), nil)
+				cl.WantLocks(3)
+				for _, n := range cl.Nodes {
+					if d := locktest.LockTTL(t, n, "a"); d != time.Minute {
 						t.Errorf("%s keeps the next lease for %v", n, d)
 					}
 				}
@@ -137,76 +141,76 @@ func TestReleaseLeavesTheNextHolderAlone(t *testing.T) {
 	}
 }
 
-func TestReleaseOfALeaseThatAMinorityHasLostIsASuccess(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.minority() {
-			drop(t, n, l)
-			take(t, n, "a", "foreign", time.Minute)
+func TestRelease_ToleratesMinorityLoss(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		for _, n := range cl.Minority() {
+			locktest.DeleteLock(t, n, l)
+			locktest.SetLock(t, n, "a", "foreign", time.Minute)
 		}
-		release(t, l)
-		w.wantLocks(2)
+		locktest.Release(t, l)
+		cl.WantLocks(2)
 	})
 }
 
-func TestReleaseOfALeaseThatAMajorityHasLostSaysSo(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		dropAll(t, w.majority(), l)
-		wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased, redlock.ErrNoQuorum)
-		wantOver(t, l, redlock.ErrReleased) // the release came first, and found the loss
-		w.wantFree()
+func TestRelease_ReportsMajorityLoss(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.DeleteLocks(t, cl.Majority(), l)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased, redlock.ErrNoQuorum)
+		locktest.WantEnded(t, l, redlock.ErrReleased) // the release came first, and found the loss
+		cl.WantFree()
 	})
 }
 
-func TestReleaseWithAMajorityDownTellsEveryNodesAnswer(t *testing.T) {
-	for name, fail := range faults {
+func TestRelease_OutageListsVotes(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // a wiped node answers
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
-				for _, n := range w.majority() {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
+				for _, n := range cl.Majority() {
 					fail(n)
 				}
 				var err error
-				if d := took(func() { err = l.Release(t.Context()) }); d > limit {
+				if d := locktest.Elapsed(func() { err = l.Release(t.Context()) }); d > locktest.NodeTimeout {
 					t.Errorf("took %v", d)
 				}
-				wantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost, redlock.ErrReleased)
+				locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost, redlock.ErrReleased)
 				var e *redlock.Error
 				if !errors.As(err, &e) || e.Op != "release" || e.Name != "a" || len(e.Votes) != 3 {
 					t.Fatalf("%#v", err)
 				}
 				for i, v := range e.Votes {
-					if v.Node != w.nodes[i].String() || !strings.Contains(err.Error(), v.Node) {
+					if v.Node != cl.Nodes[i].String() || !strings.Contains(err.Error(), v.Node) {
 						t.Errorf("vote %d of %v is %+v", i, err, v)
 					}
 				}
-				wantOver(t, l, redlock.ErrReleased)
-				wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased)
+				locktest.WantEnded(t, l, redlock.ErrReleased)
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased)
 			})
 		})
 	}
 }
 
 // Whatever a node was doing while the lease was released: a second after it answers again, nothing is left on it.
-func TestReleaseReachesNodesThatComeBack(t *testing.T) {
-	tests := map[string]struct{ fail, mend func(n *memnode.Node) }{
+func TestRelease_RetriesOnRecoveredNodes(t *testing.T) {
+	tests := map[string]struct{ fail, heal func(n *memnode.Node) }{
 		"frozen":  {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
 		"stopped": {(*memnode.Node).Stop, (*memnode.Node).Start},
-		"slow":    {func(n *memnode.Node) { n.Delay(3 * limit) }, func(n *memnode.Node) { n.Delay(0) }},
+		"slow":    {func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
 	}
 	for name, test := range tests {
 		for _, when := range []struct{ early, late int }{{1, 0}, {0, 1}, {0, 2}, {0, 3}, {1, 3}} {
 			t.Run(fmt.Sprintf("%s: %d before the acquire, %d while held", name, when.early, when.late), func(t *testing.T) {
-				bubble(t, 3, func(t *testing.T, w *world) {
-					for _, n := range w.nodes[:when.early] {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					for _, n := range cl.Nodes[:when.early] {
 						test.fail(n)
 					}
-					l := acquire(t, w.client().Mutex("a"))
-					for _, n := range w.nodes[when.early:max(when.early, when.late)] {
+					l := locktest.Acquire(t, cl.Client().Mutex("a"))
+					for _, n := range cl.Nodes[when.early:max(when.early, when.late)] {
 						test.fail(n)
 					}
 					err := l.Release(t.Context())
@@ -214,14 +218,14 @@ func TestReleaseReachesNodesThatComeBack(t *testing.T) {
 						t.Errorf("released: %v", err)
 					}
 					time.Sleep(ttl / 2)
-					for _, n := range w.nodes {
-						test.mend(n)
+					for _, n := range cl.Nodes {
+						test.heal(n)
 					}
 					time.Sleep(300 * time.Millisecond)
-					w.wantFree()
+					cl.WantFree()
 					time.Sleep(2 * ttl)
-					if litter := w.litter(); len(litter) > 0 {
-						t.Errorf("left behind: %q", litter)
+					if leaked := cl.LeakedKeys(); len(leaked) > 0 {
+						t.Errorf("left behind: %q", leaked)
 					}
 				})
 			})
@@ -229,168 +233,110 @@ func TestReleaseReachesNodesThatComeBack(t *testing.T) {
 	}
 }
 
-func TestReleaseWhoseAnswersAreLostFreesTheLock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.Mutex("a"))
-		c.meddle(deafen)
-		wantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum, redlock.ErrLeaseLost)
-		c.meddle(nil)
-		next := acquire(t, c.Mutex("a"))
+func TestRelease_FreesLockDespiteLostReplies(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		c.Inject(locktest.DropReply)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+		c.Inject(nil)
+		next := locktest.Acquire(t, c.Mutex("a"))
 		time.Sleep(ttl / 2) // what is asked again in the background is none of the next lease
-		wantErr(t, next.Verify(t.Context()), nil)
+		locktest.WantErr(t, next.Verify(t.Context()), nil)
 	})
 }
 
-func TestReleaseWaitsForAnExtensionUnderWay(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.nodes {
-			n.Delay(limit / 2)
+func TestRelease_WaitsForExtensionInFlight(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout / 2)
 		}
 		extended := make(chan error, 1)
 		go func() { extended <- l.Extend(t.Context(), 2*ttl) }()
 		synctest.Wait()
-		wantTook(t, limit, func() { release(t, l) })
-		wantErr(t, <-extended, nil)
-		wantOver(t, l, redlock.ErrReleased)
-		w.wantFree()
+		locktest.WantElapsed(t, locktest.NodeTimeout, func() { locktest.Release(t, l) })
+		locktest.WantErr(t, <-extended, nil)
+		locktest.WantEnded(t, l, redlock.ErrReleased)
+		cl.WantFree()
 	})
 }
 
 // Its context limits it neither way: what does are the node timeouts of the extension that is under way, and of its own round.
-func TestReleaseIsBoundedByNodeTimeouts(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.majority() {
+func TestRelease_BoundedByNodeTimeouts(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		for _, n := range cl.Majority() {
 			n.Freeze()
 		}
 		go func() { _ = l.Extend(t.Context(), ttl) }()
 		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), limit/2)
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 		defer cancel()
-		wantTook(t, 2*limit, func() { wantErr(t, l.Release(ctx), redlock.ErrNoQuorum) })
+		locktest.WantElapsed(t, 2*locktest.NodeTimeout, func() { locktest.WantErr(t, l.Release(ctx), redlock.ErrNoQuorum) })
 	})
 }
 
-func TestExtendingAfterTheReleaseBringsNothingBack(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.nodes {
-			n.Delay(limit / 2)
+func TestRelease_NotUndoneByExtend(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		for _, n := range cl.Nodes {
+			n.Delay(locktest.NodeTimeout / 2)
 		}
 		released := make(chan error, 1)
 		go func() { released <- l.Release(t.Context()) }()
 		synctest.Wait()
-		wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased, redlock.ErrLeaseLost)
-		wantErr(t, <-released, nil)
-		wantErr(t, l.Verify(t.Context()), redlock.ErrReleased)
-		w.wantFree()
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased, redlock.ErrLeaseLost)
+		locktest.WantErr(t, <-released, nil)
+		locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrReleased)
+		cl.WantFree()
 	})
 }
 
-func TestReleaseRacingTheDeadlineLeavesNothing(t *testing.T) {
+func TestRelease_RacesWithExpiry(t *testing.T) {
 	for early := time.Duration(0); early <= 60*time.Millisecond; early += 10 * time.Millisecond {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			l := acquire(t, w.client().Mutex("a", redlock.WithTTL(time.Second)))
-			for _, n := range w.nodes {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Second)))
+			for _, n := range cl.Nodes {
 				n.Delay(50 * time.Millisecond)
 			}
 			time.Sleep(l.Validity() - early)
 			if err := l.Release(t.Context()); err != nil {
-				wantErr(t, err, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
 			}
-			wantOver(t, l, nil)
-			time.Sleep(limit)
-			w.wantFree()
+			locktest.WantEnded(t, l, nil)
+			time.Sleep(locktest.NodeTimeout)
+			cl.WantFree()
 		})
-	}
-}
-
-func TestVerifyTellsWhatTheNodesHave(t *testing.T) {
-	tests := map[string]struct {
-		do   func(t *testing.T, w *world, l *redlock.Lease)
-		want error
-	}{
-		"held":               {func(*testing.T, *world, *redlock.Lease) {}, nil},
-		"lost on a minority": {func(t *testing.T, w *world, l *redlock.Lease) { dropAll(t, w.minority(), l) }, nil},
-		"lost on a majority": {func(t *testing.T, w *world, l *redlock.Lease) { dropAll(t, w.majority(), l) }, redlock.ErrLeaseLost},
-		"one lost, one down": {func(t *testing.T, w *world, l *redlock.Lease) {
-			drop(t, w.nodes[0], l)
-			w.nodes[1].Stop()
-		}, redlock.ErrNoQuorum},
-		"majority down": {func(_ *testing.T, w *world, _ *redlock.Lease) { w.nodes[0].Freeze(); w.nodes[1].Stop() }, redlock.ErrNoQuorum},
-		"run out":       {func(*testing.T, *world, *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
-		"released":      {func(t *testing.T, _ *world, l *redlock.Lease) { release(t, l) }, redlock.ErrReleased},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				l := acquire(t, w.client().Mutex("a"))
-				test.do(t, w, l)
-				before := len(w.locks())
-				err := l.Verify(t.Context())
-				wantErr(t, err, test.want)
-				switch {
-				case errors.Is(err, redlock.ErrLeaseLost), errors.Is(err, redlock.ErrReleased):
-					wantOver(t, l, test.want)
-				default:
-					if l.Validity() == 0 || l.Context().Err() != nil {
-						t.Error("a lease that is not known to be lost is over")
-					}
-					w.wantLocks(before)
-				}
-			})
-		})
-	}
-}
-
-func TestVerifyEndsWithItsContext(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a"))
-		for _, n := range w.nodes {
-			n.Freeze()
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), limit/2)
-		defer cancel()
-		wantTook(t, limit/2, func() { wantErr(t, l.Verify(ctx), context.DeadlineExceeded) })
-		wantHeld(t, l, valid(ttl)-limit/2)
-	})
-}
-
-func dropAll[N node.Node](t *testing.T, nodes []N, l *redlock.Lease) {
-	t.Helper()
-	for _, n := range nodes {
-		drop(t, n, l)
 	}
 }
 
 // That a node has nothing to give back does not mean that it held the lock until now.
-func TestReleaseOfALeaseThatAMajorityDidNotHaveIsALoss(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.nodes[2].Stop()
-		l := acquire(t, w.client().Mutex("a"))
-		w.nodes[1].Wipe()
-		wantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
-		w.wantFree()
+func TestRelease_MissingOnMajorityIsLoss(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[2].Stop()
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		cl.Nodes[1].Wipe()
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+		cl.WantFree()
 	})
 }
 
 // Three of five nodes have the lease, and two of these fail: it is free on the others, and no more than a minority is down.
-func TestReleaseOfALeaseOnABareQuorumWorksWithoutAMinority(t *testing.T) {
-	for name, fail := range faults {
+func TestRelease_BareQuorumToleratesMinorityFailure(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // a wiped node answers: then the lease is lost
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 5, func(t *testing.T, w *world) {
-				for _, n := range w.minority() {
-					take(t, n, "a", "foreign", ttl)
+			locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+				for _, n := range cl.Minority() {
+					locktest.SetLock(t, n, "a", "foreign", ttl)
 				}
-				l := acquire(t, w.client().Mutex("a"))
-				fail(w.nodes[2])
-				fail(w.nodes[3])
-				if d := took(func() { release(t, l) }); d > limit {
+				l := locktest.Acquire(t, cl.Client().Mutex("a"))
+				fail(cl.Nodes[2])
+				fail(cl.Nodes[3])
+				if d := locktest.Elapsed(func() { locktest.Release(t, l) }); d > locktest.NodeTimeout {
 					t.Errorf("took %v", d)
 				}
 			})
@@ -400,69 +346,84 @@ func TestReleaseOfALeaseOnABareQuorumWorksWithoutAMinority(t *testing.T) {
 
 // One node fails during the acquire and another during the release. Two of three say that nothing is left, so the lock is
 // free, and nobody must be told of an outage.
-func TestReleaseWorksIfAnotherNodeFailsThanDuringTheAcquire(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		c.lines[1].meddle(only(node.Acquire, answer(node.Failed(errors.New("OOM command not allowed"), false))))
-		l := acquire(t, c.Mutex("a"))
-		w.nodes[2].Stop()
-		release(t, l)
+func TestRelease_ToleratesChangingMinority(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[1].Inject(locktest.Only(node.Acquire, locktest.Reply(node.Failed(errors.New("OOM command not allowed"), false))))
+		l := locktest.Acquire(t, c.Mutex("a"))
+		cl.Nodes[2].Stop()
+		locktest.Release(t, l)
 	})
 }
 
 // Whatever a node answers to a release that is not "done", somebody may mend it while the lock lives.
-func TestAnErrorThatPassesLeavesNoLock(t *testing.T) {
+func TestRelease_RetriesAfterNodeError(t *testing.T) {
 	for _, kind := range []string{"release", "withdrawal"} {
 		t.Run(kind, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				c := w.client()
-				c.meddle(only(node.Release, answer(node.Failed(errors.New("NOPERM no right to run scripts"), true))))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				c.Inject(locktest.Only(node.Release, locktest.Reply(node.Failed(errors.New("NOPERM no right to run scripts"), true))))
 				if kind == "release" {
-					wantErr(t, acquire(t, c.Mutex("a")).Release(t.Context()), redlock.ErrNoQuorum)
+					locktest.WantErr(t, locktest.Acquire(t, c.Mutex("a")).Release(t.Context()), redlock.ErrNoQuorum)
 				} else {
-					ctx, cancel := context.WithTimeout(t.Context(), limit/2)
+					ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 					defer cancel()
-					for _, n := range w.nodes {
-						n.Delay(limit)
+					for _, n := range cl.Nodes {
+						n.Delay(locktest.NodeTimeout)
 					}
 					_, err := c.Mutex("a").Acquire(ctx)
-					wantErr(t, err, context.DeadlineExceeded)
-					time.Sleep(limit)
+					locktest.WantErr(t, err, context.DeadlineExceeded)
+					time.Sleep(locktest.NodeTimeout)
 				}
-				w.wantLocks(3)
+				cl.WantLocks(3)
 				time.Sleep(300 * time.Millisecond)
-				c.meddle(nil)
+				c.Inject(nil)
 				time.Sleep(time.Second)
-				w.wantFree()
+				cl.WantFree()
 			})
 		})
 	}
 }
 
-// A majority is frozen for longer than the TTL, while callers try in vain. When it goes on it takes what it was sent for news,
-// and locks the names for a full TTL: whoever has sent that takes it back.
-func TestWhatAFrozenMajorityWasSentIsTakenBackWhenItGoesOn(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		thaw := time.Now().Add(3 * ttl)
-		frozen := func(op *node.Op) fault {
-			if op.Kind == node.Acquire {
-				return fault{late: time.Until(thaw)} // it is in the buffers of the server
+// An acquire that a proxy delivers long after it was given up must not outlive its release: neither where the node answers
+// again, nor where it stays slow.
+func TestRelease_CancelsLateAcquire(t *testing.T) {
+	t.Parallel()
+	for _, staysSlow := range []bool{false, true} {
+		t.Run(fmt.Sprint("stays slow ", staysSlow), func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 3)
+			proxy := redistest.NewSlowProxy(t, servers[2].Addr)
+			urls := redistest.URLs(servers)
+			urls[2] = "redis://" + proxy.Addr
+			ttl := time.Minute // longer than the test waits
+			if staysSlow {
+				ttl = 7 * time.Second // the release never gets an answer
 			}
-			return cut(op)
-		}
-		for _, l := range c.lines[:2] {
-			l.meddle(frozen)
-		}
-		for i := range 20 {
-			_, err := c.Mutex(fmt.Sprint(i)).TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNoQuorum)
-		}
-		time.Sleep(time.Until(thaw))
-		synctest.Wait()
-		w.wantLocks(40)
-		c.meddle(nil)
-		time.Sleep(2 * time.Second)
-		w.wantFree()
-	})
+			c := locktest.OpenURLs(t, urls, redlock.WithTTL(ttl))
+			locktest.WarmUp(t, c, servers)
+			proxy.Set(locktest.RedisTimeout + time.Second)
+			for i := range 20 {
+				locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex(fmt.Sprint("late", i))))
+			}
+			if !staysSlow {
+				proxy.Set(0)()
+			}
+			locktest.AwaitNoLocks(t, servers)
+		})
+	}
+}
+
+func TestRelease_ReachesThawedNode(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
+	locktest.WarmUp(t, c, servers)
+	held := locktest.AcquireBackground(t, c.Mutex("held"))
+	servers[1].Freeze()
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("acquired while frozen")))
+	locktest.ReleaseBackground(t, held)
+	time.Sleep(locktest.RedisTimeout + time.Second/4) // beyond the node timeout: nobody waits for an answer any more
+	servers[1].Thaw()
+	locktest.AwaitNoLocks(t, servers)
 }

@@ -3,68 +3,33 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"sync"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// hold lets somebody hold the lock for as long as the bubble lives.
-func hold(t *testing.T, w *world) *redlock.Lease {
-	t.Helper()
-	return acquire(t, w.client().Mutex("a", redlock.WithTTL(24*time.Hour)))
-}
-
-func TestOneAttemptMeansOne(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		c := w.client(redlock.WithRetry(redlock.RetryPolicy{Attempts: 1}))
-		wantTook(t, 0, func() {
+func TestRetry_SingleAttempt(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Attempts: 1}))
+		locktest.WantElapsed(t, 0, func() {
 			_, err := c.Mutex("a").Acquire(t.Context())
-			wantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired, redlock.ErrNoQuorum)
-			wantErr(t, err, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired, redlock.ErrNoQuorum)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		})
-		if n := len(c.sent(node.Acquire)); n != 1 {
+		if n := len(c.Sent(node.Acquire)); n != 1 {
 			t.Errorf("%d attempts", n)
 		}
-		w.wantLocks(3)
+		cl.WantLocks(3)
 	})
 }
 
-func TestATryIsOneRoundWhereOneHolderIsNamed(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		c := w.client()
-		wantTook(t, 0, func() {
-			_, err := c.Mutex("a").TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
-		})
-		if n := len(c.sent(node.Acquire)); n != 1 {
-			t.Errorf("%d attempts", n)
-		}
-	})
-}
-
-// attempts returns the times between the attempts of one Acquire.
-func attempts(t *testing.T, p redlock.RetryPolicy) (gaps []time.Duration) {
-	t.Helper()
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		c := w.client()
-		_, err := c.Mutex("a", redlock.WithRetry(p)).Acquire(t.Context())
-		wantErr(t, err, redlock.ErrAttemptsExhausted)
-		at := c.sent(node.Acquire)
-		for i := 1; i < len(at); i++ {
-			gaps = append(gaps, at[i].at.Sub(at[i-1].at))
-		}
-	})
-	return gaps
-}
-
-func TestDelaysStayInTheirBounds(t *testing.T) {
+func TestRetry_DelaysWithinBounds(t *testing.T) {
 	tests := map[string]struct {
 		policy redlock.RetryPolicy
 		want   func(i int) (low, high time.Duration)
@@ -96,7 +61,7 @@ func TestDelaysStayInTheirBounds(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			gaps := attempts(t, test.policy)
+			gaps := retryDelays(t, test.policy)
 			if len(gaps) != test.policy.Attempts-1 {
 				t.Fatalf("%d attempts, want %d", len(gaps)+1, test.policy.Attempts)
 			}
@@ -109,19 +74,19 @@ func TestDelaysStayInTheirBounds(t *testing.T) {
 	}
 }
 
-func TestWaitLimitAndAttemptsWhicheverComesFirst(t *testing.T) {
+func TestRetry_StopsAtFirstLimit(t *testing.T) {
 	policy := redlock.RetryPolicy{Attempts: 5, Delay: time.Second, Jitter: redlock.MinDuration}
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		m := w.client(redlock.WithRetry(policy))
-		wantTook(t, 2500*time.Millisecond, func() {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		m := cl.Client(redlock.WithRetry(policy))
+		locktest.WantElapsed(t, 2500*time.Millisecond, func() {
 			_, err := m.Mutex("a", redlock.WithWait(2500*time.Millisecond)).Acquire(t.Context())
-			wantErr(t, err, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum, context.DeadlineExceeded)
-			wantErr(t, err, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum, context.DeadlineExceeded)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		})
-		d := took(func() {
+		d := locktest.Elapsed(func() {
 			_, err := m.Mutex("a", redlock.WithWait(time.Hour)).Acquire(t.Context())
-			wantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
+			locktest.WantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
 		})
 		if d < 3900*time.Millisecond || d > 4100*time.Millisecond {
 			t.Errorf("five attempts took %v", d)
@@ -129,80 +94,80 @@ func TestWaitLimitAndAttemptsWhicheverComesFirst(t *testing.T) {
 	})
 }
 
-func TestAWaitThatEndsInAnOutageSaysSo(t *testing.T) {
-	for name, fail := range faults {
+func TestRetry_ReportsOutage(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
 			continue // a wiped node answers
 		}
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				for _, n := range w.majority() {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				for _, n := range cl.Majority() {
 					fail(n)
 				}
-				wantTook(t, 3*time.Second, func() {
-					_, err := w.client(redlock.WithWait(3 * time.Second)).Mutex("a").Acquire(t.Context())
-					wantErr(t, err, redlock.ErrWaitExpired, redlock.ErrNotAcquired, context.DeadlineExceeded)
-					wantErr(t, err, redlock.ErrNoQuorum)
+				locktest.WantElapsed(t, 3*time.Second, func() {
+					_, err := cl.Client(redlock.WithWait(3 * time.Second)).Mutex("a").Acquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrNotAcquired, context.DeadlineExceeded)
+					locktest.WantErr(t, err, redlock.ErrNoQuorum)
 				})
 			})
 		})
 	}
 }
 
-func TestAcquireGoesOnThroughAnOutage(t *testing.T) {
-	for name, fail := range faults {
+func TestRetry_ContinuesThroughOutage(t *testing.T) {
+	for name, fail := range locktest.NodeFaults {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				w.guard = unguarded
-				for _, n := range w.nodes {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.Unguarded
+				for _, n := range cl.Nodes {
 					fail(n)
 				}
 				time.AfterFunc(time.Minute, func() {
-					for _, n := range w.nodes {
+					for _, n := range cl.Nodes {
 						n.Start()
 						n.Thaw()
 						n.Delay(0)
 					}
 				})
 				var l *redlock.Lease
-				c := w.client()
-				if d := took(func() { l = acquire(t, c.Mutex("a")) }); d > time.Minute+6*time.Second {
+				c := cl.Client()
+				if d := locktest.Elapsed(func() { l = locktest.Acquire(t, c.Mutex("a")) }); d > time.Minute+6*time.Second {
 					t.Errorf("acquired after %v, the nodes were back after a minute", d)
 				}
-				if v := l.Validity(); v < valid(ttl)-limit {
+				if v := l.Validity(); v < locktest.Validity(ttl)-locktest.NodeTimeout {
 					t.Errorf("validity %v counts the wait", v)
 				}
-				if n := len(c.sent(node.Acquire)); n > 400 {
+				if n := len(c.Sent(node.Acquire)); n > 400 {
 					t.Errorf("%d attempts in a minute", n)
 				}
-				wantErr(t, l.Verify(t.Context()), nil)
+				locktest.WantErr(t, l.Verify(t.Context()), nil)
 			})
 		})
 	}
 }
 
-func TestWaitingIsNotLimitedByTheTTLNorDoesItUseItUp(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := hold(t, w)
+func TestRetry_WaitIsIndependentOfTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Hold(t, cl)
 		time.AfterFunc(40*time.Second, func() { _ = l.Release(context.Background()) })
-		c := w.client(redlock.WithTTL(time.Second), redlock.WithWait(time.Minute))
-		wantHeld(t, acquire(t, c.Mutex("a")), valid(time.Second))
+		c := cl.Client(redlock.WithTTL(time.Second), redlock.WithWait(time.Minute))
+		locktest.WantHeld(t, locktest.Acquire(t, c.Mutex("a")), locktest.Validity(time.Second))
 	})
 }
 
-func TestAWaiterGetsInSoonAfterTheRelease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestRetry_WakesOnRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for range 20 {
-			l := hold(t, w)
+			l := locktest.Hold(t, cl)
 			got := make(chan time.Time, 1)
 			go func() {
-				next := acquire(t, w.client().Mutex("a"))
+				next := locktest.Acquire(t, cl.Client().Mutex("a"))
 				got <- time.Now()
-				release(t, next)
+				locktest.Release(t, next)
 			}()
 			time.Sleep(time.Second)
-			release(t, l)
-			if d := took(func() { <-got }); d > 300*time.Millisecond {
+			locktest.Release(t, l)
+			if d := locktest.Elapsed(func() { <-got }); d > 300*time.Millisecond {
 				t.Errorf("got in %v after the release", d)
 			}
 			synctest.Wait()
@@ -210,27 +175,27 @@ func TestAWaiterGetsInSoonAfterTheRelease(t *testing.T) {
 	})
 }
 
-func TestAWaiterTriesWhenTheHoldersTTLEnds(t *testing.T) {
-	for name, take := range map[string]func(t *testing.T, w *world){
-		"a client that died": func(t *testing.T, w *world) {
-			c := w.client(redlock.WithTTL(3 * time.Second))
-			acquire(t, c.Mutex("a"))
-			c.meddle(cut)
+func TestRetry_WakesOnExpiry(t *testing.T) {
+	for name, take := range map[string]func(t *testing.T, cl *locktest.Cluster){
+		"a client that died": func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client(redlock.WithTTL(3 * time.Second))
+			locktest.Acquire(t, c.Mutex("a"))
+			c.Inject(locktest.Disconnect)
 		},
-		"a foreign client": func(t *testing.T, w *world) {
-			for _, n := range w.nodes {
-				take(t, n, "a", "foreign", 3*time.Second)
+		"a foreign client": func(t *testing.T, cl *locktest.Cluster) {
+			for _, n := range cl.Nodes {
+				locktest.SetLock(t, n, "a", "foreign", 3*time.Second)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				take(t, w)
-				c := w.client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour}))
-				if d := took(func() { acquire(t, c.Mutex("a")) }); d > 3100*time.Millisecond {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				take(t, cl)
+				c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour}))
+				if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Mutex("a")) }); d > 3100*time.Millisecond {
 					t.Errorf("acquired after %v, the holder's TTL was 3 s", d)
 				}
-				if n := len(c.sent(node.Acquire)); n > 10 {
+				if n := len(c.Sent(node.Acquire)); n > 10 {
 					t.Errorf("%d attempts", n)
 				}
 			})
@@ -238,95 +203,33 @@ func TestAWaiterTriesWhenTheHoldersTTLEnds(t *testing.T) {
 	}
 }
 
-func TestWaitingForATinyTTLDoesNotLoopHot(t *testing.T) {
+func TestRetry_TinyTTLDoesNotSpin(t *testing.T) {
 	t.Parallel()
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.tiny(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true)).Mutex("a"))
-		c := w.client(redlock.WithWait(10 * time.Second))
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true)).Mutex("a"))
+		c := cl.Client(redlock.WithWait(10 * time.Second))
 		_, err := c.Mutex("a").Acquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired)
-		if n := len(c.sent(node.Acquire)); n > 2000 {
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		if n := len(c.Sent(node.Acquire)); n > 2000 {
 			t.Errorf("%d attempts in ten seconds", n)
 		}
 	})
 }
 
-func TestTriesOfAHeldNameWithASlowNodeAreBounded(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		w.nodes[0].Delay(5 * limit)
-		c := w.client()
-		var wg sync.WaitGroup
-		for range 100 {
-			wg.Go(func() {
-				if d := took(func() {
-					_, err := c.Mutex("a").TryAcquire(t.Context())
-					wantErr(t, err, redlock.ErrNotAcquired)
-				}); d > 0 {
-					t.Errorf("a try took %v, two nodes answer at once", d)
-				}
-			})
-		}
-		wg.Wait()
-	})
-}
-
-// Two others share the nodes, so that no holder is named by a quorum and the try is repeated.
-func TestATryIsBoundedWhereTheNodesAreSplit(t *testing.T) {
-	for _, delay := range []time.Duration{0, limit / 10, limit * 6 / 10, limit * 9 / 10} {
-		t.Run(delay.String(), func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				take(t, w.nodes[0], "a", "x", time.Hour)
-				take(t, w.nodes[1], "a", "y", time.Hour)
-				for _, n := range w.nodes {
-					n.Delay(delay)
-				}
-				c := w.client()
-				if d := took(func() {
-					_, err := c.Mutex("a").TryAcquire(t.Context())
-					wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				}); d > max(limit, 3*delay+2*ms) { // only a second attempt tells leftovers from competitors
-					t.Errorf("a try took %v, one node may take %v", d, limit)
-				}
-				if n := len(c.sent(node.Acquire)); n > 20 {
-					t.Errorf("%d rounds", n)
-				}
-				time.Sleep(limit)
-				w.wantLocks(2)
-			})
-		})
-	}
-}
-
-func TestCallsThatWereNeverSentNeedNoCleanUp(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		c.meddle(func(*node.Op) fault { return fault{queue: limit / 2} }) // of the client's own
-		ctx, cancel := context.WithTimeout(t.Context(), limit/4)
-		defer cancel()
-		_, err := c.Mutex("a").Acquire(ctx)
-		wantErr(t, err, context.DeadlineExceeded)
-		time.Sleep(limit)
-		if keys := w.keys(func(string) bool { return true }); len(keys) > 0 {
-			t.Errorf("left behind: %q", keys)
-		}
-	})
-}
-
-func TestWaitersOfOneNameDoNotFloodTheNodes(t *testing.T) {
+func TestRetry_WaitersDoNotFloodNodes(t *testing.T) {
 	for _, majorityDown := range []bool{false, true} {
 		t.Run(fmt.Sprintf("majority down: %v", majorityDown), func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				hold(t, w)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				locktest.Hold(t, cl)
 				if majorityDown {
-					for _, n := range w.majority() {
+					for _, n := range cl.Majority() {
 						n.Stop()
 					}
 				}
-				c := w.client(redlock.WithWait(time.Minute))
+				c := cl.Client(redlock.WithWait(time.Minute))
 				_, err := c.Mutex("a").Acquire(t.Context())
-				wantErr(t, err, redlock.ErrWaitExpired)
-				if n := len(c.lines[2].sent(node.Acquire)); n > 330 {
+				locktest.WantErr(t, err, redlock.ErrWaitExpired)
+				if n := len(c.Links[2].Sent(node.Acquire)); n > 330 {
 					t.Errorf("%d attempts in a minute", n)
 				}
 			})
@@ -335,52 +238,85 @@ func TestWaitersOfOneNameDoNotFloodTheNodes(t *testing.T) {
 }
 
 // An attempt of which nothing was left when it was won says nothing about the next.
-func TestALateAttemptDoesNotEndTheWait(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		clock := &jumper{}
-		slow := w.clientWith(clock)
-		slow.lines[0].meddle(only(node.Acquire, func(*node.Op) fault { // once: the process sleeps while the answers come
-			slow.lines[0].meddle(nil)
-			clock.jump(time.Minute)
-			return fault{}
+func TestRetry_ContinuesAfterLateAttempt(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := &locktest.FakeClock{}
+		slow := cl.ClientWithClock(clock)
+		slow.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { // once: the process sleeps while the answers come
+			slow.Links[0].Inject(nil)
+			clock.Advance(time.Minute)
+			return locktest.Fault{}
 		}))
 		lease, err := slow.Mutex("a", redlock.WithWait(5*time.Second)).Acquire(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if v := lease.Validity(); v != valid(ttl) {
-			t.Errorf("validity %v, want %v", v, valid(ttl))
+		if v := lease.Validity(); v != locktest.Validity(ttl) {
+			t.Errorf("validity %v, want %v", v, locktest.Validity(ttl))
 		}
 	})
 }
 
 // A dead client's leftover on one node, with another down, splits every attempt: that must not be polled hot.
-func TestALeftoverOnAMinorityIsPolledAsTheRetryPolicySays(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[0], "a", "dead", time.Minute)
-		w.nodes[2].Stop()
-		c := w.client(redlock.WithRetry(redlock.RetryPolicy{Delay: 2 * time.Second, Jitter: time.Millisecond}))
+func TestRetry_MinorityLeftoverFollowsPolicy(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "dead", time.Minute)
+		cl.Nodes[2].Stop()
+		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Delay: 2 * time.Second, Jitter: time.Millisecond}))
 		_, err := c.Mutex("a", redlock.WithWait(20*time.Second)).Acquire(t.Context())
-		wantErr(t, err, redlock.ErrWaitExpired)
-		if n := len(c.sent(node.Acquire)); n > 20 {
+		locktest.WantErr(t, err, redlock.ErrWaitExpired)
+		if n := len(c.Sent(node.Acquire)); n > 20 {
 			t.Errorf("%d attempts in 20 s, the delay is 2 s", n)
 		}
 	})
 }
 
 // The delay grows with the place in line: the longest must not become a negative one.
-func TestTheLongestDelayHoldsForWhoeverIsFarBehind(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		hold(t, w)
-		c := w.client(redlock.WithFair(true), redlock.WithRetry(redlock.RetryPolicy{Delay: redlock.MaxDuration}))
+func TestRetry_MaxDelayDoesNotOverflow(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		c := cl.Client(redlock.WithFair(true), redlock.WithRetry(redlock.RetryPolicy{Delay: redlock.MaxDuration}))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range 40 {
 			go func() { _, _ = c.Mutex("a").Acquire(ctx) }()
 			time.Sleep(10 * time.Millisecond)
 		}
-		if n := len(c.sent(node.Acquire)); n > 45 {
+		if n := len(c.Sent(node.Acquire)); n > 45 {
 			t.Errorf("%d attempts by 40 waiters", n)
 		}
 	})
+}
+
+func TestRetry_MaxDelayStillWakesOnRelease(t *testing.T) {
+	for _, p := range []redlock.RetryPolicy{
+		{Delay: forever},
+		{Delay: time.Second, Multiplier: 1e300, MaxDelay: forever},
+		{Delay: time.Second, Multiplier: math.Inf(1)},
+	} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			holder := cl.Client()
+			locktest.Acquire(t, holder.Mutex("a"))
+			holder.Inject(locktest.Disconnect)
+			if d := locktest.Elapsed(func() { locktest.Acquire(t, cl.Client(redlock.WithRetry(p)).Mutex("a")) }); d > ttl+time.Second {
+				t.Errorf("acquired after %v", d)
+			}
+		})
+	}
+}
+
+// attempts returns the times between the attempts of one Acquire.
+func retryDelays(t *testing.T, p redlock.RetryPolicy) (gaps []time.Duration) {
+	t.Helper()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		c := cl.Client()
+		_, err := c.Mutex("a", redlock.WithRetry(p)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrAttemptsExhausted)
+		at := c.Sent(node.Acquire)
+		for i := 1; i < len(at); i++ {
+			gaps = append(gaps, at[i].At.Sub(at[i-1].At))
+		}
+	})
+	return gaps
 }

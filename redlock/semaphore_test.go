@@ -2,108 +2,49 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// adversity makes one master at a time fail, never by forgetting, each trouble followed by a pause.
-func adversity(ctx context.Context, w *world, clients []*peer, rnd *rand.Rand, rest time.Duration) {
-	for ctx.Err() == nil {
-		i := rnd.IntN(len(w.nodes))
-		n := w.nodes[i]
-		var mend func()
-		switch rnd.IntN(5) {
-		case 0:
-			n.Stop()
-			mend = n.Start
-		case 1:
-			n.Freeze()
-			mend = n.Thaw
-		case 2:
-			n.Delay(time.Duration(rnd.IntN(int(3 * limit))))
-			mend = func() { n.Delay(0) }
-		default:
-			for _, c := range clients {
-				late := time.Duration(rnd.IntN(3000)) * ms
-				c.lines[i].meddle([]meddler{nil, cut, deafen, func(*node.Op) fault { return fault{late: late} }}[rnd.IntN(4)])
-			}
-			mend = func() {
-				for _, c := range clients {
-					c.lines[i].meddle(nil)
-				}
-			}
-		}
-		pause(ctx, time.Duration(rnd.IntN(3000))*ms)
-		mend()
-		pause(ctx, rest)
-	}
-}
-
-// wander is one acquire with a random limit, a random hold, and sometimes no release.
-func (a *watch) wander(ctx context.Context, lk redlock.Locker, id, permits int, rnd *rand.Rand) {
-	attempt, cancel := context.WithTimeout(ctx, time.Duration(rnd.IntN(5000))*ms)
-	defer cancel()
-	floor := a.floor()
-	get := lk.Acquire
-	if rnd.IntN(4) == 0 {
-		get = lk.TryAcquire
-	}
-	l, err := get(attempt)
-	if err != nil {
-		pause(ctx, time.Duration(rnd.IntN(50))*ms)
-		return
-	}
-	a.granted(claim{l: l, id: id, permits: permits}, floor)
-	pause(l.Context(), time.Duration(rnd.IntN(500))*ms)
-	switch rnd.IntN(12) {
-	case 0:
-		_ = l.Verify(ctx)
-	case 1:
-		_ = l.Extend(ctx, time.Duration(500+rnd.IntN(1500))*ms)
-	case 2:
-		l.StopAutoExtend() // and forget it
-		return
-	}
-	pause(l.Context(), time.Duration(rnd.IntN(100))*ms)
-	a.ended(l)
-	_ = l.Release(ctx)
-}
-
-func TestHundredsOfWaitersForPermitsAreServedInOrder(t *testing.T) {
+func TestSemaphore_FIFO(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
 		for _, permits := range []int{1, 5, 64} {
 			t.Run(fmt.Sprint(n, " nodes ", permits, " permits"), func(t *testing.T) {
 				t.Parallel()
-				bubble(t, n, func(t *testing.T, w *world) {
-					a := newWatch(t, 0)
-					var clients []*peer
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					chk := locktest.NewChecker(t, 0)
+					var clients []*locktest.Client
 					for i := range 12 {
-						clients = append(clients, w.clientWith(skewed(time.Duration(i-6)*time.Hour)))
+						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-6)*time.Hour)))
 					}
 					hold, waiters := time.Duration(permits)*10*ms, 150+permits
 					start := time.Now()
 					var wg sync.WaitGroup
 					for i := range waiters {
-						wg.Go(func() { a.use(t.Context(), clients[i%12].Semaphore("a", permits), i, permits, hold) })
+						wg.Go(func() { chk.Use(t.Context(), clients[i%12].Semaphore("a", permits), i, permits, hold) })
 						time.Sleep(ms)
 					}
 					wg.Wait()
-					a.wantOrder(waiters)
+					chk.WantOrder(waiters)
 					if d := time.Since(start); d > time.Duration(waiters)*15*ms {
 						t.Errorf("took %v", d)
 					}
-					if g := a.gap(hold); g > 300*ms {
+					if g := chk.MaxGap(hold); g > 300*ms {
 						t.Errorf("a permit was free for %v with waiters", g)
 					}
-					w.wantIdle(11 * time.Second)
+					cl.WantNoLeaks(11 * time.Second)
 				})
 			})
 		}
@@ -111,21 +52,21 @@ func TestHundredsOfWaitersForPermitsAreServedInOrder(t *testing.T) {
 }
 
 // Order among those who stay, one master down, another slow, and some who give up.
-func TestPermitsAreGivenInOrderWithOneNodeDownAndCancellations(t *testing.T) {
-	for name, trouble := range map[string]func(w *world){
-		"stopped": func(w *world) { w.nodes[1].Stop() },
-		"frozen":  func(w *world) { w.nodes[0].Freeze() },
-		"slow":    func(w *world) { w.nodes[2].Delay(limit * 9 / 10) },
+func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
+	for name, trouble := range map[string]func(cl *locktest.Cluster){
+		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
+		"frozen":  func(cl *locktest.Cluster) { cl.Nodes[0].Freeze() },
+		"slow":    func(cl *locktest.Cluster) { cl.Nodes[2].Delay(locktest.NodeTimeout * 9 / 10) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			seed := rand.Uint64()
-			bubble(t, 3, func(t *testing.T, w *world) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
-				trouble(w)
-				a := newWatch(t, seed)
-				var clients []*peer
+				trouble(cl)
+				chk := locktest.NewChecker(t, seed)
+				var clients []*locktest.Client
 				for range 5 {
-					clients = append(clients, w.client())
+					clients = append(clients, cl.Client())
 				}
 				patient, wg := 0, sync.WaitGroup{}
 				for i := range 60 {
@@ -136,19 +77,19 @@ func TestPermitsAreGivenInOrderWithOneNodeDownAndCancellations(t *testing.T) {
 					wg.Go(func() {
 						ctx, cancel := context.WithTimeout(t.Context(), d)
 						defer cancel()
-						a.use(ctx, clients[i%5].Semaphore("a", 2), i, 2, 600*ms)
+						chk.Use(ctx, clients[i%5].Semaphore("a", 2), i, 2, 600*ms)
 					})
 					time.Sleep(250 * ms)
 				}
 				wg.Wait()
 				got := 0
-				for _, c := range a.order {
-					got += (c.id + 1) % 2
+				for _, c := range chk.Grants {
+					got += (c.ID + 1) % 2
 				}
 				if got != patient {
 					t.Errorf("seed %d: %d of %d patient waiters", seed, got, patient)
 				}
-				a.wantOrder(len(a.order))
+				chk.WantOrder(len(chk.Grants))
 				if t.Failed() {
 					t.Log("seed", seed)
 				}
@@ -158,65 +99,65 @@ func TestPermitsAreGivenInOrderWithOneNodeDownAndCancellations(t *testing.T) {
 }
 
 // A master that is wiped or restarted while a queue stands loses nothing of the order.
-func TestPermitsAreGivenInOrderAlthoughANodeForgets(t *testing.T) {
-	for name, trouble := range map[string]func(w *world, i int){
-		"wiped":     func(w *world, i int) { w.nodes[i%3].Wipe() },
-		"restarted": func(w *world, i int) { w.nodes[i%3].Stop(); time.Sleep(20 * ms); w.nodes[i%3].Start() },
+func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
+	for name, trouble := range map[string]func(cl *locktest.Cluster, i int){
+		"wiped":     func(cl *locktest.Cluster, i int) { cl.Nodes[i%3].Wipe() },
+		"restarted": func(cl *locktest.Cluster, i int) { cl.Nodes[i%3].Stop(); time.Sleep(20 * ms); cl.Nodes[i%3].Start() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				w.guard = unguarded
-				l := acquire(t, w.client().Semaphore("a", 1, redlock.WithTTL(time.Hour)))
-				a := newWatch(t, 0)
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.Unguarded
+				l := locktest.Acquire(t, cl.Client().Semaphore("a", 1, redlock.WithTTL(time.Hour)))
+				chk := locktest.NewChecker(t, 0)
 				var wg sync.WaitGroup
 				for i := range 30 {
-					c := w.client()
-					wg.Go(func() { a.use(t.Context(), c.Semaphore("a", 1), i, 1, 5*ms) })
+					c := cl.Client()
+					wg.Go(func() { chk.Use(t.Context(), c.Semaphore("a", 1), i, 1, 5*ms) })
 					time.Sleep(10 * ms)
 				}
 				for i := range 3 { // every node once, each time for longer than a heartbeat and an extension
-					trouble(w, i)
+					trouble(cl, i)
 					time.Sleep(1500 * ms)
 					if err := l.Extend(t.Context(), time.Hour); err != nil {
 						t.Fatal(err)
 					}
 				}
 				start := time.Now()
-				release(t, l)
+				locktest.Release(t, l)
 				wg.Wait()
-				a.wantOrder(30)
+				chk.WantOrder(30)
 				if d := time.Since(start); d > time.Second {
 					t.Errorf("30 hand-offs took %v", d)
 				}
-				w.wantIdle(11 * time.Second)
+				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
 }
 
-func TestEveryPermitIsUsableAndNotOneMore(t *testing.T) {
+func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 	for _, test := range []struct{ n, down, permits int }{{3, 0, 64}, {3, 1, 64}, {5, 2, 64}, {5, 0, 1}, {3, 1, 2}} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			seed := rand.Uint64()
-			bubble(t, test.n, func(t *testing.T, w *world) {
+			locktest.Run(t, test.n, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
-				for _, n := range w.nodes {
+				for _, n := range cl.Nodes {
 					n.Delay(time.Duration(1+rnd.IntN(10)) * ms)
 				}
 				for i := range test.down {
-					w.nodes[i].Stop()
+					cl.Nodes[i].Stop()
 				}
-				a := newWatch(t, seed)
+				chk := locktest.NewChecker(t, seed)
 				var leases []*redlock.Lease
 				var mu sync.Mutex
 				var wg sync.WaitGroup
 				start := time.Now()
 				for i := range test.permits {
-					c := w.client()
+					c := cl.Client()
 					wg.Go(func() {
-						floor := a.floor()
-						l := acquire(t, c.Semaphore("a", test.permits))
-						a.granted(claim{l: l, id: i, permits: test.permits}, floor)
+						floor := chk.TokenFloor()
+						l := locktest.Acquire(t, c.Semaphore("a", test.permits))
+						chk.Granted(locktest.Grant{Lease: l, ID: i, Permits: test.permits}, floor)
 						mu.Lock()
 						defer mu.Unlock()
 						leases = append(leases, l)
@@ -226,35 +167,35 @@ func TestEveryPermitIsUsableAndNotOneMore(t *testing.T) {
 				if d := time.Since(start); d > 2*time.Second {
 					t.Errorf("seed %d: %d newcomers for as many permits took %v", seed, test.permits, d)
 				}
-				s := w.client().Semaphore("a", test.permits)
+				s := cl.Client().Semaphore("a", test.permits)
 				_, err := s.TryAcquire(t.Context())
-				wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				release(t, leases[0])
+				locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.Release(t, leases[0])
 				_ = leases[0].Release(t.Context()) // twice adds nothing
 				time.Sleep(200 * ms)
 				l, err := s.TryAcquire(t.Context())
-				wantErr(t, err, nil)
+				locktest.WantErr(t, err, nil)
 				_, err = s.TryAcquire(t.Context())
-				wantErr(t, err, redlock.ErrNotAcquired)
-				release(t, l)
+				locktest.WantErr(t, err, redlock.ErrNotAcquired)
+				locktest.Release(t, l)
 				for _, l := range leases[1:] {
-					release(t, l)
+					locktest.Release(t, l)
 				}
-				w.wantIdle(11 * time.Second)
+				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
 }
 
-func TestAPermitCostsAsManyCallsHoweverManyThereAre(t *testing.T) {
+func TestSemaphore_CostIndependentOfLimit(t *testing.T) {
 	cost := map[int]int{}
 	for _, permits := range []int{1, 10, 10000, redlock.MaxPermits} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			c := w.client()
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
 			for range 20 {
-				release(t, acquire(t, c.Semaphore("a", permits)))
+				locktest.Release(t, locktest.Acquire(t, c.Semaphore("a", permits)))
 			}
-			cost[permits] = c.lines[0].calls()
+			cost[permits] = c.Links[0].Calls()
 		})
 	}
 	if cost[1] != cost[10] || cost[1] != cost[10000] || cost[1] != cost[redlock.MaxPermits] {
@@ -263,34 +204,34 @@ func TestAPermitCostsAsManyCallsHoweverManyThereAre(t *testing.T) {
 }
 
 // Who tries, or comes new, does not pass those who wait.
-func TestATryForAPermitDoesNotPassWaiters(t *testing.T) {
+func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
-	bubble(t, 3, func(t *testing.T, w *world) {
-		a := newWatch(t, 0)
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		chk := locktest.NewChecker(t, 0)
 		var wg, waiters sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
 		var holders []*redlock.Lease
 		for range 3 {
-			holders = append(holders, acquire(t, w.client().Semaphore("a", 3, redlock.WithTTL(time.Hour))))
+			holders = append(holders, locktest.Acquire(t, cl.Client().Semaphore("a", 3, redlock.WithTTL(time.Hour))))
 		}
 		waiting := 60
 		var mu sync.Mutex
 		for i := range 60 {
-			c := w.client()
+			c := cl.Client()
 			waiters.Go(func() {
-				l := acquire(t, c.Semaphore("a", 3))
+				l := locktest.Acquire(t, c.Semaphore("a", 3))
 				mu.Lock()
 				waiting--
 				mu.Unlock()
-				a.granted(claim{l: l, id: i, permits: 3}, 0)
+				chk.Granted(locktest.Grant{Lease: l, ID: i, Permits: 3}, 0)
 				time.Sleep(10*ms + 300*time.Microsecond)
-				a.ended(l)
-				release(t, l)
+				chk.Ended(l)
+				locktest.Release(t, l)
 			})
 			time.Sleep(ms)
 		}
 		for range 4 {
-			c := w.client()
+			c := cl.Client()
 			wg.Go(func() {
 				for ctx.Err() == nil {
 					mu.Lock()
@@ -300,7 +241,7 @@ func TestATryForAPermitDoesNotPassWaiters(t *testing.T) {
 						if before > 0 {
 							t.Errorf("a try passed %d waiters", before)
 						}
-						release(t, l)
+						locktest.Release(t, l)
 					}
 					time.Sleep(700 * time.Microsecond)
 				}
@@ -308,34 +249,34 @@ func TestATryForAPermitDoesNotPassWaiters(t *testing.T) {
 		}
 		time.Sleep(50 * ms)
 		for _, l := range holders {
-			release(t, l)
+			locktest.Release(t, l)
 		}
 		waiters.Wait()
 		cancel()
 		wg.Wait()
-		a.wantOrder(60)
+		chk.WantOrder(60)
 	})
 }
 
-func TestCallersWithDifferentPermitsNeverSleepOn(t *testing.T) {
+func TestSemaphore_MixedLimitsLoseNoWakeup(t *testing.T) {
 	for _, ks := range [][]int{{1, 1, 2}, {1, 2, 1, 2}, {1, 2}, {2, 9, 9, 2, 9}} {
 		t.Run(fmt.Sprint(ks), func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				for range 10 {
-					a := newWatch(t, 0)
-					held := w.client().Semaphore("a", 2, redlock.WithTTL(time.Hour))
-					x, y := acquire(t, held), acquire(t, held)
+					chk := locktest.NewChecker(t, 0)
+					held := cl.Client().Semaphore("a", 2, redlock.WithTTL(time.Hour))
+					x, y := locktest.Acquire(t, held), locktest.Acquire(t, held)
 					var wg sync.WaitGroup
 					for i, permits := range ks {
-						c := w.client()
-						wg.Go(func() { a.use(t.Context(), c.Semaphore("a", permits), i, permits, 20*ms) })
+						c := cl.Client()
+						wg.Go(func() { chk.Use(t.Context(), c.Semaphore("a", permits), i, permits, 20*ms) })
 						time.Sleep(10 * ms)
 					}
-					release(t, x)
-					release(t, y)
+					locktest.Release(t, x)
+					locktest.Release(t, y)
 					wg.Wait()
-					if a.idle > 300*ms {
-						t.Errorf("nobody held any permit for %v although somebody waited", a.idle)
+					if chk.MaxIdle > 300*ms {
+						t.Errorf("nobody held any permit for %v although somebody waited", chk.MaxIdle)
 					}
 				}
 			})
@@ -343,49 +284,49 @@ func TestCallersWithDifferentPermitsNeverSleepOn(t *testing.T) {
 	}
 }
 
-func TestEachCallerGoesByItsOwnNumberOfPermits(t *testing.T) {
+func TestSemaphore_CallerUsesOwnLimit(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	bubble(t, 3, func(t *testing.T, w *world) {
-		a := newWatch(t, seed)
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		chk := locktest.NewChecker(t, seed)
 		var wg sync.WaitGroup
 		for i := range 60 {
-			permits, c, rnd := []int{2, 5, 9}[i%3], w.client(), rand.New(rand.NewPCG(seed, uint64(i)))
+			permits, c, rnd := []int{2, 5, 9}[i%3], cl.Client(), rand.New(rand.NewPCG(seed, uint64(i)))
 			wg.Go(func() {
 				for range 10 {
-					a.use(t.Context(), c.Semaphore("a", permits), i, permits, time.Duration(rnd.IntN(30))*ms)
+					chk.Use(t.Context(), c.Semaphore("a", permits), i, permits, time.Duration(rnd.IntN(30))*ms)
 				}
 			})
 		}
 		start := time.Now()
 		wg.Wait()
 		if d := time.Since(start); d > 12*time.Second {
-			t.Errorf("seed %d: took %v, nobody held any permit for up to %v", seed, d, a.idle)
+			t.Errorf("seed %d: took %v, nobody held any permit for up to %v", seed, d, chk.MaxIdle)
 		}
-		w.wantIdle(11 * time.Second)
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
 // An attempt that finds the nodes' free slots scattered asks for one after the other. A request for an earlier one may arrive when
 // the lease has been extended in its slot, and must not move it: that slot would be free for one holder too many.
-func TestAnExtendedPermitIsNotMovedByALateAcquire(t *testing.T) {
+func TestSemaphore_LateAcquireDoesNotMovePermit(t *testing.T) {
 	const lease = time.Second
-	bubble(t, 3, func(t *testing.T, w *world) {
-		keys := []node.Keys{keysOf(t, "s").For(node.Semaphore)}
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		keys := []node.Keys{locktest.Keys(t, "s").For(node.Semaphore)}
 		for i, slot := range []int{0, 1} { // what others have left for a moment
-			nodetest.Ask(w.nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, CounterTTL: time.Hour})
+			nodetest.Ask(cl.Nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, CounterTTL: time.Hour})
 		}
-		c := w.client(redlock.WithTTL(lease))
+		c := cl.Client(redlock.WithTTL(lease))
 		asked := 0
-		c.lines[2].meddle(only(node.Acquire, func(*node.Op) fault {
+		c.Links[2].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
 			asked++
 			if asked <= 2 {
-				return fault{late: 1500 * ms}
+				return locktest.Fault{Late: 1500 * ms}
 			}
-			return fault{}
+			return locktest.Fault{}
 		}))
-		first := acquire(t, c.Semaphore("s", 2))
-		c.lines[0].meddle(cut)
+		first := locktest.Acquire(t, c.Semaphore("s", 2))
+		c.Links[0].Inject(locktest.Disconnect)
 		for range 2 {
 			time.Sleep(lease / 2)
 			if err := first.Extend(t.Context(), lease); err != nil {
@@ -395,7 +336,7 @@ func TestAnExtendedPermitIsNotMovedByALateAcquire(t *testing.T) {
 		time.Sleep(450 * ms) // what was late has come
 		others := 0
 		for range 2 {
-			if _, err := w.client(redlock.WithTTL(lease)).Semaphore("s", 2).TryAcquire(t.Context()); err == nil {
+			if _, err := cl.Client(redlock.WithTTL(lease)).Semaphore("s", 2).TryAcquire(t.Context()); err == nil {
 				others++
 			}
 		}
@@ -403,4 +344,162 @@ func TestAnExtendedPermitIsNotMovedByALateAcquire(t *testing.T) {
 			t.Errorf("the first of 2 permits is held for %v, and %d others are taken", first.Validity(), others)
 		}
 	})
+}
+
+func TestSemaphore_PermitsAreDistinct(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		s := cl.Client().Semaphore("databases", 4)
+		seen := map[int]bool{}
+		for range 4 {
+			seen[locktest.Acquire(t, s).Permit()] = true
+		}
+		if len(seen) != 4 || !seen[0] || !seen[3] {
+			t.Errorf("permits %v", seen)
+		}
+		if p := locktest.Acquire(t, cl.Client().Mutex("a")).Permit(); p != -1 {
+			t.Errorf("a mutex has permit %d", p)
+		}
+	})
+}
+
+// Who asks with fewer permits does not starve among those who ask with more.
+func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		ctx, cancel := context.WithCancel(t.Context())
+		many := locktest.NewChecker(t, 0)
+		var wg sync.WaitGroup
+		for i := range 20 {
+			c := cl.Client()
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					many.Use(ctx, c.Semaphore("a", 9), i, 9, 20*ms)
+				}
+			})
+			time.Sleep(3 * ms)
+		}
+		few := cl.Client().Semaphore("a", 1)
+		for range 10 {
+			start := time.Now()
+			l := locktest.Acquire(t, few)
+			if d := time.Since(start); d > 2*time.Second {
+				t.Errorf("in after %v, among holds of 20 ms", d)
+			}
+			locktest.Release(t, l)
+			time.Sleep(50 * ms)
+		}
+		cancel()
+		wg.Wait()
+		if g := many.MaxGap(20 * ms); g > 300*ms {
+			t.Errorf("no permit was given for %v", g)
+		}
+	})
+}
+
+func TestSemaphore_ManyNamesConcurrently(t *testing.T) {
+	t.Parallel()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var clients []*locktest.Client
+		for range 8 {
+			clients = append(clients, cl.Client(redlock.WithWait(30*time.Second)))
+		}
+		start := time.Now()
+		var wg sync.WaitGroup
+		var watches []*locktest.Checker
+		for s := range 10 {
+			chk := locktest.NewChecker(t, 0)
+			watches = append(watches, chk)
+			for i := range 40 {
+				wg.Go(func() { chk.Use(t.Context(), clients[i%8].Semaphore(fmt.Sprint("s", s), 5), i, 5, 20*ms) })
+			}
+		}
+		wg.Wait()
+		if d := time.Since(start); d > 8*40*ms {
+			t.Errorf("8 laps of 20 ms took %v", d)
+		}
+		for _, chk := range watches {
+			if len(chk.Grants) != 40 || chk.MaxHolders != 5 {
+				t.Errorf("%d served, at most %d at a time", len(chk.Grants), chk.MaxHolders)
+			}
+		}
+		cl.WantNoLeaks(11 * time.Second)
+	})
+}
+
+func TestSemaphore_FillsToLimit(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	clients := locktest.OpenMany(t, 4, servers, redlock.WithTTL(time.Minute))
+	permit := func(worker int) redlock.Locker { return clients[worker%4].Semaphore("x", 5) }
+	fillSemaphore(t, 5, 40, permit)
+	servers[1].Kill()
+	fillSemaphore(t, 5, 40, permit)
+}
+
+// A count on every node by itself would let in a third: AB, BC, AC.
+func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	locktest.WarmUp(t, locktest.Open(t, servers), servers) // new masters are met by a client that reaches all
+	dead := "redis://127.0.0.1:" + redistest.FreePort(t)
+	var handles []*redlock.Semaphore
+	for i := range servers {
+		urls := redistest.URLs(servers)
+		urls[i] = dead
+		handles = append(handles, locktest.OpenURLs(t, urls).Semaphore("x", 2, redlock.WithTTL(time.Minute)))
+	}
+	for range 3 {
+		first, second := locktest.AcquireBackground(t, handles[0]), locktest.AcquireBackground(t, handles[1])
+		redistest.Eventually(t, "the third is refused", func() bool {
+			_, err := handles[2].TryAcquire(t.Context())
+			if err == nil {
+				t.Fatal("a third permit of two was given")
+			}
+			return errors.Is(err, redlock.ErrNotAcquired) // and not because a node was slow
+		})
+		locktest.ReleaseBackground(t, first)
+		locktest.ReleaseBackground(t, second)
+	}
+}
+
+func TestSemaphore_AdmitsSimultaneousCallers(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	clients := locktest.OpenMany(t, 8, servers, redlock.WithTTL(time.Minute))
+	leases := make([]*redlock.Lease, 64)
+	var wg sync.WaitGroup
+	for i := range leases {
+		wg.Go(func() { leases[i] = locktest.AcquireBackground(t, clients[i%8].Semaphore("x", 64)) })
+	}
+	wg.Wait()
+	for _, lease := range leases {
+		locktest.ReleaseBackground(t, lease)
+	}
+	locktest.AwaitNoLeaks(t, servers)
+}
+
+// fill lets every worker have a permit once. They keep theirs until all are in use, and fail if one more is.
+func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker int) redlock.Locker) {
+	t.Helper()
+	var in atomic.Int64
+	var wg sync.WaitGroup
+	full := make(chan struct{})
+	for i := range workers {
+		wg.Go(func() {
+			lease := locktest.AcquireBackground(t, permit(i))
+			switch n := in.Add(1); {
+			case n > permits:
+				t.Errorf("%d of %d permits are used", n, permits)
+			case n == permits:
+				select {
+				case <-full: // not the first time
+				default:
+					close(full)
+				}
+			}
+			<-full
+			in.Add(-1)
+			locktest.ReleaseBackground(t, lease)
+		})
+	}
+	wg.Wait()
 }

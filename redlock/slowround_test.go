@@ -7,28 +7,24 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// slowClient returns a client that tolerates round trips of several seconds.
-func (w *world) slowClient() *peer {
-	return w.client(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
-}
-
 func TestSlowRound_Succeeds(t *testing.T) {
-	eachKind(t, 3, func(t *testing.T, w *world, of func(*redlock.Client, ...redlock.Option) redlock.Locker) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock func(*redlock.Client, ...redlock.Option) redlock.Locker) {
 		const trip = 1100 * ms
-		c := w.slowClient()
-		c.meddle(latency(trip))
+		c := cl.SlowClient()
+		c.Inject(locktest.Latency(trip))
 		start := time.Now()
-		l, err := of(c.Client, redlock.WithAutoExtend(true)).TryAcquire(t.Context())
+		l, err := newLock(c.Client, redlock.WithAutoExtend(true)).TryAcquire(t.Context())
 		if d := time.Since(start); err != nil || d > 4*trip {
 			t.Fatalf("after %v: %v", d, err)
 		}
-		wantErr(t, l.Extend(t.Context(), time.Minute), nil)
+		locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
 		time.Sleep(2 * time.Minute)
-		wantErr(t, context.Cause(l.Context()), nil)
-		c.meddle(nil)
+		locktest.WantErr(t, context.Cause(l.Context()), nil)
+		c.Inject(nil)
 	})
 }
 
@@ -36,20 +32,20 @@ func TestSlowRound_Succeeds(t *testing.T) {
 func TestSlowRound_LostGrantDoesNotCount(t *testing.T) {
 	for _, kind := range []node.Kind{node.Acquire, node.Extend} {
 		t.Run(kind.String(), func(t *testing.T) {
-			forgetting(t, 3, func(t *testing.T, w *world) {
-				c, other := w.slowClient(), w.client()
-				c.lines[0].meddle(only(kind, latency(5*time.Second)))
-				c.lines[2].meddle(cut)
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c, other := cl.SlowClient(), cl.Client()
+				c.Links[0].Inject(locktest.Only(kind, locktest.Latency(5*time.Second)))
+				c.Links[2].Inject(locktest.Disconnect)
 				time.AfterFunc(ms, func() {
-					wipeAndRestart(w.nodes[1])
+					locktest.RestartEmpty(cl.Nodes[1])
 					_, _ = other.Health(t.Context())
 				})
 				l, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
 				if kind == node.Extend {
-					wantErr(t, err, nil)
+					locktest.WantErr(t, err, nil)
 					err = l.Extend(t.Context(), time.Hour)
 				}
-				if err == nil && !holds(t, w.nodes[1], "a", l.Holder()) {
+				if err == nil && !locktest.HasLock(t, cl.Nodes[1], "a", l.Holder()) {
 					t.Error("the round was won with a grant that no longer exists")
 				}
 			})
@@ -58,15 +54,15 @@ func TestSlowRound_LostGrantDoesNotCount(t *testing.T) {
 }
 
 func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		const gap = 15 * time.Second
-		c, rival := w.slowClient(), w.client()
-		l := acquire(t, c.Mutex("a", redlock.WithAutoExtend(false)))
+		c, rival := cl.SlowClient(), cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(false)))
 		time.Sleep(time.Second)
-		pass, slow := latency(0), latency(gap)
-		for i, rounds := range [][]meddler{{pass, pass, slow}, {slow, pass, cut}, {cut, slow, pass}} {
+		pass, slow := locktest.Latency(0), locktest.Latency(gap)
+		for i, rounds := range [][]locktest.Injector{{pass, pass, slow}, {slow, pass, locktest.Disconnect}, {locktest.Disconnect, slow, pass}} {
 			var n atomic.Int32
-			c.lines[i].meddle(func(op *node.Op) fault {
+			c.Links[i].Inject(func(op *node.Op) locktest.Fault {
 				switch op.Kind {
 				case node.Repair:
 					return slow(op)
@@ -76,38 +72,38 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 					}
 				default:
 				}
-				return fault{}
+				return locktest.Fault{}
 			})
 			time.AfterFunc(time.Duration(i)*gap+100*ms, func() {
-				wipeAndRestart(w.nodes[i])
+				locktest.RestartEmpty(cl.Nodes[i])
 				_, _ = rival.Health(t.Context())
 			})
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 		defer cancel()
 		_ = l.Extend(ctx, time.Hour) // either result is safe if the lease is exclusive
-		wantExclusive(t, l, rival, 10*time.Second)
+		locktest.WantExclusive(t, l, rival, 10*time.Second)
 	})
 }
 
 // The first two masters agree on a token, but a rival holds the lock before the third has seen the acquire.
 func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		c := w.open(skewed(900*ms), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second))
-		c.lines[1].meddle(latency(1800 * ms))
-		c.lines[2].meddle(latency(2500 * ms))
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.NewClient(locktest.SkewedClock(900*ms), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second))
+		c.Links[1].Inject(locktest.Latency(1800 * ms))
+		c.Links[2].Inject(locktest.Latency(2500 * ms))
 		earlier := make(chan *redlock.Lease, 1)
 		go func() {
-			rival := w.client()
+			rival := cl.Client()
 			time.Sleep(ms)
-			wipeAndRestart(w.nodes[0])
+			locktest.RestartEmpty(cl.Nodes[0])
 			_, _ = rival.Health(t.Context())
 			time.Sleep(2200 * ms)
 			l, _ := rival.Mutex("a").TryAcquire(t.Context())
 			_ = l.Release(t.Context())
 			earlier <- l
 		}()
-		if second, first := acquire(t, c.Mutex("a")).Token(), (<-earlier).Token(); first == 0 || second <= first {
+		if second, first := locktest.Acquire(t, c.Mutex("a")).Token(), (<-earlier).Token(); first == 0 || second <= first {
 			t.Errorf("token %d after %d", second, first)
 		}
 	})
@@ -115,31 +111,31 @@ func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
 
 // The first master has refused the acquire, but then reloads the permit from an outdated file.
 func TestSlowRound_ReloadedPermitDoesNotConfirm(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		c := w.slowClient()
-		c.lines[0].meddle(only(node.Acquire, func(op *node.Op) fault {
-			w.nodes[0].Run(op)
-			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival"}}
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.SlowClient()
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(op *node.Op) locktest.Fault {
+			cl.Nodes[0].Run(op)
+			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival"}}
 		}))
-		c.lines[2].meddle(only(node.Acquire, latency(5*time.Second)))
-		time.AfterFunc(ms, func() { wipeAndRestart(w.nodes[1]) })
+		c.Links[2].Inject(locktest.Only(node.Acquire, locktest.Latency(5*time.Second)))
+		time.AfterFunc(ms, func() { locktest.RestartEmpty(cl.Nodes[1]) })
 		_, err := c.Semaphore("a", 1, redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
-		wantErr(t, err, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
 }
 
 func TestQuarantine_RefusesRaiseOfSharedToken(t *testing.T) {
-	forgetting(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
-		l := acquire(t, c.RWMutex("a").Reader())
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.RWMutex("a").Reader())
 		time.Sleep(ms)
-		raise := c.sent(node.Acquire)[0].op
+		raise := c.Sent(node.Acquire)[0].Op
 		raise.Kind, raise.Token = node.Raise, int64(l.Token())+1
-		w.nodes[0].Stop()
-		w.nodes[0].Start()
+		cl.Nodes[0].Stop()
+		cl.Nodes[0].Start()
 		for i, want := range []node.Verdict{node.Refused, node.Granted} {
-			w.nodes[i].Run(&node.Op{Kind: node.Check, Guard: raise.Guard})
-			if v := w.nodes[i].Run(&raise); v.Verdict != want {
+			cl.Nodes[i].Run(&node.Op{Kind: node.Check, Guard: raise.Guard})
+			if v := cl.Nodes[i].Run(&raise); v.Verdict != want {
 				t.Errorf("master %d: %v, want %v", i, v.Verdict, want)
 			}
 		}

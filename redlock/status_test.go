@@ -11,27 +11,13 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// inspector is every handle.
-type inspector interface {
-	Inspect(ctx context.Context) (*redlock.Status, error)
-	ForceRelease(ctx context.Context, holder string) error
-}
-
-func inspect(t *testing.T, of inspector) *redlock.Status {
-	t.Helper()
-	s, err := of.Inspect(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func TestInspectTellsWhoHoldsALock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithLabel("web-3"))
+func TestInspect_ReportsHolders(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithLabel("web-3"))
 		rw := c.RWMutex("a")
 		for _, tt := range []struct {
 			what   string
@@ -53,7 +39,7 @@ func TestInspectTellsWhoHoldsALock(t *testing.T) {
 			began := time.Now()
 			var leases []*redlock.Lease
 			for range tt.holds {
-				leases = append(leases, acquire(t, tt.take))
+				leases = append(leases, locktest.Acquire(t, tt.take))
 				time.Sleep(time.Second)
 			}
 			s := inspect(t, tt.of)
@@ -73,17 +59,17 @@ func TestInspectTellsWhoHoldsALock(t *testing.T) {
 				if strings.Contains(fmt.Sprintf("%+v", s), l.Holder()) {
 					t.Errorf("%s: the status tells by what the lock can be released: %+v", tt.what, s)
 				}
-				release(t, l)
+				locktest.Release(t, l)
 			}
 		}
 	})
 }
 
-func TestTheStateOfALock(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestInspect_ReportsState(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		m := c.Mutex("a")
-		l := acquire(t, m)
+		l := locktest.Acquire(t, m)
 		want := func(state redlock.State, nodes int, left time.Duration) {
 			t.Helper()
 			s := inspect(t, m)
@@ -92,12 +78,12 @@ func TestTheStateOfALock(t *testing.T) {
 			}
 		}
 		want(redlock.StateFull, 3, ttl)
-		drop(t, w.nodes[0], l)
+		locktest.DeleteLock(t, cl.Nodes[0], l)
 		want(redlock.StatePartial, 2, ttl)
-		drop(t, w.nodes[1], l)
+		locktest.DeleteLock(t, cl.Nodes[1], l)
 		want(redlock.StateSplit, 1, 0) // nobody is kept out
-		w.nodes[0].Set(keysOf(t, "b").Lock, "somebody's who gave it no end")
-		w.nodes[1].Set(keysOf(t, "b").Lock, "somebody's who gave it no end")
+		cl.Nodes[0].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
+		cl.Nodes[1].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
 		s := inspect(t, c.Mutex("b"))
 		if h := s.Holders[0]; s.State != redlock.StatePartial || h.TTL >= 0 || h.Label != "" || !h.Since.IsZero() {
 			t.Errorf("%+v", s)
@@ -105,19 +91,19 @@ func TestTheStateOfALock(t *testing.T) {
 	})
 }
 
-func TestInspectTellsHowManyWait(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
-		l := acquire(t, m)
+func TestInspect_CountsWaiters(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
+		l := locktest.Acquire(t, m)
 		for range 3 {
-			c := w.client()
-			go func() { _ = redlock.Do(t.Context(), c.Mutex("a"), nothing) }()
+			c := cl.Client()
+			go func() { _ = redlock.Do(t.Context(), c.Mutex("a"), locktest.Noop) }()
 		}
 		time.Sleep(time.Second)
 		if s := inspect(t, m); s.Waiting != 3 {
 			t.Errorf("%+v, want 3 who wait", s)
 		}
-		release(t, l)
+		locktest.Release(t, l)
 		time.Sleep(time.Second)
 		if s := inspect(t, m); s.Waiting != 0 || s.State != redlock.StateFree {
 			t.Errorf("%+v, want nobody", s)
@@ -125,31 +111,31 @@ func TestInspectTellsHowManyWait(t *testing.T) {
 	})
 }
 
-func TestInspectInAnOutageTellsWhatIsKnown(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client().Mutex("a")
-		acquire(t, m)
-		w.nodes[1].Freeze()
+func TestInspect_PartialResultDuringOutage(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a")
+		locktest.Acquire(t, m)
+		cl.Nodes[1].Freeze()
 		if s := inspect(t, m); s.State != redlock.StatePartial || s.Nodes[1].Err == nil || len(s.Nodes[0].Holders) != 1 {
 			t.Errorf("%+v", s)
 		}
-		w.nodes[0].Stop()
+		cl.Nodes[0].Stop()
 		s, err := m.Inspect(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		if s == nil || s.State != redlock.StateSplit || s.Nodes[0].Err == nil {
 			t.Errorf("%+v", s)
 		}
-		wantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), redlock.ErrNoQuorum)
-		w.nodes[0].Start()
-		w.nodes[1].Thaw()
-		wantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), nil) // and now everywhere
-		release(t, acquire(t, m))
+		locktest.WantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), redlock.ErrNoQuorum)
+		cl.Nodes[0].Start()
+		cl.Nodes[1].Thaw()
+		locktest.WantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), nil) // and now everywhere
+		locktest.Release(t, locktest.Acquire(t, m))
 	})
 }
 
-func TestForceReleaseTakesALockFromTheHolderThatWasSeen(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestForceRelease_RemovesInspectedHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		rw := c.RWMutex("a")
 		for _, tt := range []struct {
 			what string
@@ -162,65 +148,65 @@ func TestForceReleaseTakesALockFromTheHolderThatWasSeen(t *testing.T) {
 			{"reader", rw, rw.Reader()},
 			{"writer", rw, rw.Writer()},
 		} {
-			l := acquire(t, tt.take)
+			l := locktest.Acquire(t, tt.take)
 			seen := inspect(t, tt.of).Holders[0]
-			wantErr(t, tt.of.ForceRelease(t.Context(), seen.ID), nil)
-			wantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
-			next := acquire(t, tt.take)
-			wantErr(t, tt.of.ForceRelease(t.Context(), seen.ID), redlock.ErrReleased)
-			wantErr(t, next.Verify(t.Context()), nil)
-			release(t, next)
+			locktest.WantErr(t, tt.of.ForceRelease(t.Context(), seen.ID), nil)
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
+			next := locktest.Acquire(t, tt.take)
+			locktest.WantErr(t, tt.of.ForceRelease(t.Context(), seen.ID), redlock.ErrReleased)
+			locktest.WantErr(t, next.Verify(t.Context()), nil)
+			locktest.Release(t, next)
 		}
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
 // The id of a holder may come from its lease, from REDLOCK_HOLDER, or from a master, which keeps the label behind it.
-func TestForceReleaseTakesTheIDOfALease(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client(redlock.WithLabel("web-3")).Mutex("a")
+func TestForceRelease_AcceptsLeaseID(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client(redlock.WithLabel("web-3")).Mutex("a")
 		for _, behind := range []string{"", " web-3"} {
-			l := acquire(t, m)
+			l := locktest.Acquire(t, m)
 			if _, err := uuid.Parse(l.Holder()); err != nil {
 				t.Errorf("%q: %v", l.Holder(), err)
 			}
-			wantErr(t, m.ForceRelease(t.Context(), l.Holder()+behind), nil)
-			wantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
+			locktest.WantErr(t, m.ForceRelease(t.Context(), l.Holder()+behind), nil)
+			locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
 		}
-		short := w.client().Mutex("a", redlock.WithMinHold(time.Minute))
-		l := acquire(t, short)
-		release(t, l)
-		wantErr(t, short.ForceRelease(t.Context(), l.Holder()), nil)
-		release(t, acquire(t, m))
+		short := cl.Client().Mutex("a", redlock.WithMinHold(time.Minute))
+		l := locktest.Acquire(t, short)
+		locktest.Release(t, l)
+		locktest.WantErr(t, short.ForceRelease(t.Context(), l.Holder()), nil)
+		locktest.Release(t, locktest.Acquire(t, m))
 	})
 }
 
-func TestForceReleaseEndsWhatIsLeftOfAMinimumHold(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		m := w.client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithMinHold(time.Hour))
-		release(t, acquire(t, m))
+func TestForceRelease_EndsMinHold(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithMinHold(time.Hour))
+		locktest.Release(t, locktest.Acquire(t, m))
 		h := inspect(t, m).Holders[0]
 		if !h.Released || h.Label != "web-3" || h.TTL != time.Hour {
 			t.Errorf("%+v", h)
 		}
-		wantErr(t, m.ForceRelease(t.Context(), h.ID), nil)
-		release(t, acquire(t, m))
+		locktest.WantErr(t, m.ForceRelease(t.Context(), h.ID), nil)
+		locktest.Release(t, locktest.Acquire(t, m))
 	})
 }
 
-func TestWhatCannotBeInspected(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestInspect_Errors(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		_, err := c.Mutex("").Inspect(t.Context())
-		wantErr(t, err, redlock.ErrInvalid)
+		locktest.WantErr(t, err, redlock.ErrInvalid)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err = c.Mutex("a").Inspect(ctx)
-		wantErr(t, err, context.Canceled)
-		wantErr(t, c.Mutex("a").ForceRelease(ctx, ""), context.Canceled)
-		wantErr(t, c.Close(), nil)
+		locktest.WantErr(t, err, context.Canceled)
+		locktest.WantErr(t, c.Mutex("a").ForceRelease(ctx, ""), context.Canceled)
+		locktest.WantErr(t, c.Close(), nil)
 		_, err = c.Mutex("a").Inspect(t.Context())
-		wantErr(t, err, redlock.ErrClosed)
+		locktest.WantErr(t, err, redlock.ErrClosed)
 		if !strings.HasPrefix(err.Error(), `redlock: inspect "a": `) {
 			t.Error(err)
 		}

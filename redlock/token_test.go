@@ -9,95 +9,97 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestTokensIncreaseOverDifferentQuorums(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.guard = unguarded
-		c := w.client()
+func TestToken_IncreasesAcrossQuorums(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
+		c := cl.Client()
 		var last fencing.Token
 		for i := range 30 {
-			down := w.nodes[i%3]
+			down := cl.Nodes[i%3]
 			down.Stop()
-			l := acquire(t, c.Mutex("a"))
+			l := locktest.Acquire(t, c.Mutex("a"))
 			if l.Token() <= last {
 				t.Errorf("round %d: token %d after %d", i, l.Token(), last)
 			}
 			last = l.Token()
 			down.Start()
-			release(t, l)
+			locktest.Release(t, l)
 			time.Sleep(ttl + time.Second)
 		}
 	})
 }
 
 // The counters are far apart: what max-of-INCR alone gives would go back from 101 to 7.
-func TestTokensIncreaseOverCountersThatDriftedApart(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.guard = unguarded
+func TestToken_IncreasesWithDivergedCounters(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
 		ahead := int64(1) << 52
-		lift := &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", TTL: time.Second, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
-		if v := nodetest.Ask(w.nodes[0], lift); v.Verdict != node.Granted {
+		lift := &node.Op{Kind: node.Acquire, Keys: []node.Keys{locktest.Keys(t, "a")}, Holder: "other", TTL: time.Second, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
+		if v := nodetest.Ask(cl.Nodes[0], lift); v.Verdict != node.Granted {
 			t.Fatal(v)
 		}
-		nodetest.Ask(w.nodes[0], &node.Op{Kind: node.Raise, Keys: []node.Keys{keysOf(t, "a")}, Holder: "other", Token: ahead, CounterTTL: time.Hour})
+		nodetest.Ask(cl.Nodes[0], &node.Op{Kind: node.Raise, Keys: []node.Keys{locktest.Keys(t, "a")}, Holder: "other", Token: ahead, CounterTTL: time.Hour})
 		time.Sleep(2 * time.Second)
-		c := w.client()
+		c := cl.Client()
 		var last fencing.Token
 		for i := range 9 {
-			w.nodes[i%3].Stop()
-			l := acquire(t, c.Mutex("a"))
+			cl.Nodes[i%3].Stop()
+			l := locktest.Acquire(t, c.Mutex("a"))
 			if l.Token() <= last || (i == 1 && int64(l.Token()) <= ahead) {
 				t.Errorf("round %d: token %d after %d", i, l.Token(), last)
 			}
 			last = l.Token()
-			w.nodes[i%3].Start()
-			release(t, l)
+			cl.Nodes[i%3].Start()
+			locktest.Release(t, l)
 			time.Sleep(ttl)
 		}
 	})
 }
 
-func TestTokensIncreaseThoughAMinorityForgets(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		w.guard = unguarded
-		c := w.client()
+func TestToken_IncreasesAfterMinorityDataLoss(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Options = locktest.Unguarded
+		c := cl.Client()
 		var last fencing.Token
 		for i := range 50 {
-			l := acquire(t, c.Mutex("a"))
+			l := locktest.Acquire(t, c.Mutex("a"))
 			if l.Token() <= last {
 				t.Errorf("round %d: token %d after %d", i, l.Token(), last)
 			}
 			last = l.Token()
-			w.nodes[i%5].Wipe()
-			w.nodes[(i+1)%5].Wipe()
+			cl.Nodes[i%5].Wipe()
+			cl.Nodes[(i+1)%5].Wipe()
 			if i%2 == 0 {
-				wantErr(t, l.Extend(t.Context(), ttl), nil)
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 			}
-			release(t, l)
+			locktest.Release(t, l)
 		}
 	})
 }
 
-func TestTokensIncreaseWhateverTheClientsClocksSay(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestToken_IncreasesDespiteClockSkew(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		offs := []time.Duration{0, time.Hour, -time.Hour, -24 * 365 * time.Hour, 24 * 365 * time.Hour, -time.Microsecond}
-		var clients []*peer
+		var clients []*locktest.Client
 		for _, off := range offs {
-			clients = append(clients, w.clientWith(skewed(off)))
+			clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(off)))
 		}
 		rnd := rand.New(rand.NewPCG(1, 1))
 		var last fencing.Token
 		for i := range 200 {
 			k := rnd.IntN(len(clients))
-			l := acquire(t, clients[k].Mutex("a"))
+			l := locktest.Acquire(t, clients[k].Mutex("a"))
 			if l.Token() <= last {
 				t.Errorf("round %d, clock off by %v: token %d after %d", i, offs[k], l.Token(), last)
 			}
 			last = l.Token()
-			release(t, l)
+			locktest.Release(t, l)
 			if rnd.IntN(3) == 0 {
 				time.Sleep(time.Duration(rnd.IntN(1000)) * time.Microsecond)
 			}
@@ -105,27 +107,27 @@ func TestTokensIncreaseWhateverTheClientsClocksSay(t *testing.T) {
 	})
 }
 
-func TestTokensAreUniqueUnderContention(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+func TestToken_UniqueUnderContention(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var mu sync.Mutex
 		var last fencing.Token
 		var wg sync.WaitGroup
 		for i := range 6 {
-			c := w.clientWith(skewed(time.Duration(i-3) * time.Second))
-			for k, line := range c.lines {
+			c := cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-3) * time.Second))
+			for k, link := range c.Links {
 				d := time.Duration((i+k)%3+1) * time.Millisecond
-				line.meddle(func(*node.Op) fault { return fault{delay: d} })
+				link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 			}
 			wg.Go(func() {
 				for range 20 {
-					l := acquire(t, c.Mutex("a"))
+					l := locktest.Acquire(t, c.Mutex("a"))
 					mu.Lock()
 					if l.Token() <= last {
 						t.Errorf("token %d after %d", l.Token(), last)
 					}
 					last = l.Token()
 					mu.Unlock()
-					release(t, l)
+					locktest.Release(t, l)
 				}
 			})
 		}
@@ -133,117 +135,117 @@ func TestTokensAreUniqueUnderContention(t *testing.T) {
 	})
 }
 
-func TestACounterOutlivesItsLastLeaseByTheIdleTTL(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client(redlock.WithFenceIdleTTL(time.Minute))
-		l := acquire(t, c.Mutex("a"))
-		release(t, l)
+func TestToken_CounterExpiresAfterIdleTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithFenceIdleTTL(time.Minute))
+		l := locktest.Acquire(t, c.Mutex("a"))
+		locktest.Release(t, l)
 		time.Sleep(time.Minute)
-		if n := len(w.litter()) + len(w.keys(isFence)); n != 3 {
+		if n := len(cl.LeakedKeys()) + len(cl.Keys(locktest.IsCounterKey)); n != 3 {
 			t.Errorf("%d counters after the idle TTL since the release, want 3: it counts from the end of the lease", n)
 		}
 		time.Sleep(ttl + time.Second)
-		if left := w.keys(func(string) bool { return true }); len(left) > 0 {
+		if left := cl.Keys(func(string) bool { return true }); len(left) > 0 {
 			t.Errorf("left behind: %q", left)
 		}
-		if next := acquire(t, c.Mutex("a")); next.Token() <= l.Token() {
+		if next := locktest.Acquire(t, c.Mutex("a")); next.Token() <= l.Token() {
 			t.Errorf("token %d after %d, whose counter had expired", next.Token(), l.Token())
 		}
 	})
 }
 
-func TestACounterDoesNotExpireWhileTheLockIsHeld(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		acquire(t, w.client(redlock.WithFenceIdleTTL(redlock.MinDuration), redlock.WithAutoExtend(true)).Mutex("a"))
+func TestToken_CounterPersistsWhileHeld(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(redlock.MinDuration), redlock.WithAutoExtend(true)).Mutex("a"))
 		for range 200 {
 			time.Sleep(ttl / 7)
-			if n := len(w.keys(isFence)); n != 3 {
+			if n := len(cl.Keys(locktest.IsCounterKey)); n != 3 {
 				t.Fatalf("%d counters while the lock is held", n)
 			}
 		}
 	})
 }
 
-func TestACounterThatNeverExpiresStaysSo(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		release(t, acquire(t, w.client(redlock.WithFenceIdleTTL(0)).Mutex("a")))
-		l := acquire(t, w.client(redlock.WithFenceIdleTTL(time.Second)).Mutex("a"))
-		wantErr(t, l.Extend(t.Context(), time.Second), nil)
-		release(t, l)
+func TestToken_PersistentCounterStaysPersistent(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Release(t, locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(0)).Mutex("a")))
+		l := locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(time.Second)).Mutex("a"))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
+		locktest.Release(t, l)
 		time.Sleep(10 * 365 * 24 * time.Hour)
-		if n := len(w.keys(isFence)); n != 3 {
+		if n := len(cl.Keys(locktest.IsCounterKey)); n != 3 {
 			t.Errorf("%d counters after ten years, want 3", n)
 		}
 	})
 }
 
-func TestAShorterIdleTTLDoesNotShortenACounter(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		release(t, acquire(t, w.client(redlock.WithFenceIdleTTL(time.Hour)).Mutex("a")))
-		release(t, acquire(t, w.client(redlock.WithFenceIdleTTL(time.Second)).Mutex("a")))
+func TestToken_CounterTTLNeverShrinks(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Release(t, locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(time.Hour)).Mutex("a")))
+		locktest.Release(t, locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(time.Second)).Mutex("a")))
 		time.Sleep(time.Hour - time.Second)
-		if n := len(w.keys(isFence)); n != 3 {
+		if n := len(cl.Keys(locktest.IsCounterKey)); n != 3 {
 			t.Errorf("%d counters, want 3", n)
 		}
 	})
 }
 
-func TestTheTokenStaysWhileTheLeaseLives(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		l := acquire(t, w.client().Mutex("a", redlock.WithAutoExtend(true)))
+func TestToken_StableDuringLease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		token := l.Token()
 		for i := range 12 {
-			w.nodes[i%3].Wipe()
-			wantErr(t, l.Extend(t.Context(), ttl), nil)
+			cl.Nodes[i%3].Wipe()
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 			time.Sleep(ttl / 2)
 		}
-		release(t, l)
+		locktest.Release(t, l)
 		if l.Token() != token {
 			t.Errorf("token %d became %d", token, l.Token())
 		}
 	})
 }
 
-func TestATokenCostsNoExtraRoundTripWhereNobodyContends(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c := w.client()
+func TestToken_NoExtraRoundUncontended(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
 		for range 10 {
-			release(t, acquire(t, c.Mutex("a")))
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		}
-		for i, l := range c.lines {
-			if l.calls() != 20 {
-				t.Errorf("%s: %d calls for ten leases, want an acquire and a release for each", w.nodes[i], l.calls())
+		for i, l := range c.Links {
+			if l.Calls() != 20 {
+				t.Errorf("%s: %d calls for ten leases, want an acquire and a release for each", cl.Nodes[i], l.Calls())
 			}
 		}
 	})
 }
 
-func TestALockWithoutATokenIsNotKept(t *testing.T) {
+func TestToken_FailedRaiseRollsBack(t *testing.T) {
 	tests := map[string]struct {
-		raise meddler
+		raise locktest.Injector
 		want  error
 	}{
-		"raise fails":           {answer(node.Failed(errLost, false)), redlock.ErrNoQuorum},
-		"raise cannot be sent":  {cut, redlock.ErrNoQuorum},
-		"raise is not answered": {deafen, redlock.ErrNoQuorum},
-		"lock is gone":          {answer(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
+		"raise fails":           {locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), redlock.ErrNoQuorum},
+		"raise cannot be sent":  {locktest.Disconnect, redlock.ErrNoQuorum},
+		"raise is not answered": {locktest.DropReply, redlock.ErrNoQuorum},
+		"lock is gone":          {locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 3, func(t *testing.T, w *world) {
-				scatterCounters(t, w)
-				c := w.client()
-				c.meddle(only(node.Raise, test.raise))
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				locktest.ScatterCounters(t, cl)
+				c := cl.Client()
+				c.Inject(locktest.Only(node.Raise, test.raise))
 				l, err := c.Mutex("a").TryAcquire(t.Context())
-				if len(c.lines[0].sent(node.Raise))+len(c.lines[1].sent(node.Raise)) == 0 {
+				if len(c.Links[0].Sent(node.Raise))+len(c.Links[1].Sent(node.Raise)) == 0 {
 					t.Fatal("nothing was raised, the counters agree")
 				}
 				if l != nil {
 					t.Errorf("a lease with token %d", l.Token())
 				}
-				wantErr(t, err, test.want)
-				time.Sleep(2 * limit)
-				w.wantFree()
+				locktest.WantErr(t, err, test.want)
+				time.Sleep(2 * locktest.NodeTimeout)
+				cl.WantFree()
 			})
 		})
 	}
@@ -251,80 +253,170 @@ func TestALockWithoutATokenIsNotKept(t *testing.T) {
 
 // The raise, and all that follows it, arrives when the lock has long had another holder.
 // Three nodes that are one master draw three numbers, of which two are never the highest.
-func TestATokenThatNobodyCanSettleIsGivenUpSoon(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.nodes[1], w.nodes[2] = w.nodes[0].Connect(limit), w.nodes[0].Connect(limit)
-		c := w.client()
-		if took := took(func() {
+func TestToken_UnsettledFailsFast(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[1], cl.Nodes[2] = cl.Nodes[0].Connect(locktest.NodeTimeout), cl.Nodes[0].Connect(locktest.NodeTimeout)
+		c := cl.Client()
+		if took := locktest.Elapsed(func() {
 			_, err := c.Mutex("a").TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNotAcquired)
-		}); took > 2*limit {
-			t.Errorf("it took %v, and a node may take %v", took, limit)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		}); took > 2*locktest.NodeTimeout {
+			t.Errorf("it took %v, and a node may take %v", took, locktest.NodeTimeout)
 		}
-		w.wantFree()
+		cl.WantFree()
 	})
 }
 
-func TestALateRaiseCannotOutbidTheSuccessor(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		scatterCounters(t, w)
-		slow := w.client(redlock.WithTTL(time.Second))
+func TestToken_LateRaiseCannotPassSuccessor(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.ScatterCounters(t, cl)
+		slow := cl.Client(redlock.WithTTL(time.Second))
 		var stuck atomic.Bool
-		slow.meddle(func(op *node.Op) fault {
+		slow.Inject(func(op *node.Op) locktest.Fault {
 			if op.Kind == node.Raise || stuck.Load() {
 				stuck.Store(true)
-				return fault{late: 2 * time.Second}
+				return locktest.Fault{Late: 2 * time.Second}
 			}
-			return fault{}
+			return locktest.Fault{}
 		})
 		_, err := slow.Mutex("a").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum)
-		l := acquire(t, w.client().Mutex("a"))
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		time.Sleep(3 * time.Second)
-		wantErr(t, l.Verify(t.Context()), nil)
-		release(t, l)
-		if next := acquire(t, w.client().Mutex("a")); next.Token() <= l.Token() {
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
+		locktest.Release(t, l)
+		if next := locktest.Acquire(t, cl.Client().Mutex("a")); next.Token() <= l.Token() {
 			t.Errorf("token %d after %d", next.Token(), l.Token())
 		}
 	})
 }
 
-// scatterCounters makes every node's counter another.
-func scatterCounters(t *testing.T, w *world) {
-	t.Helper()
-	for i, n := range w.nodes {
-		floor := time.Now().Add(time.Duration(i) * 100 * time.Millisecond).UnixMicro()
-		nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{keysOf(t, "a")}, Holder: "x", TTL: time.Second, Floor: floor, CounterTTL: time.Hour})
-		nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{keysOf(t, "a")}, Holder: "x"})
+func TestToken_FencesStaleWriter(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		guard := fencing.NewMemoryGuard()
+		stale := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil)
+		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil) // a holder may write twice
+		time.Sleep(2 * ttl)
+		next := locktest.Acquire(t, cl.Client().Mutex("a"))
+		locktest.WantErr(t, guard.Check(t.Context(), "a", next.Token()), nil)
+		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), fencing.ErrStale)
+	})
+}
+
+// One counter serves every primitive of a name, over changing quorums and clocks.
+func TestToken_IncreasesAcrossPrimitives(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Options = locktest.Unguarded
+			var last fencing.Token
+			for i := range 200 {
+				c := cl.ClientWithClock(locktest.SkewedClock(time.Duration(i%7-3) * time.Hour))
+				down := cl.Nodes[i%n]
+				down.Stop()
+				lk := []redlock.Locker{
+					c.Mutex("a"), c.Group([]string{"a", "b"}), c.Semaphore("a", 7), c.RWMutex("a").Reader(), c.RWMutex("a").Writer(),
+					c.Mutex("a", redlock.WithFair(true)), c.Semaphore("a", 1), c.Group([]string{"z", "a"}, redlock.WithFair(true)),
+				}[i*i%8]
+				l := locktest.Acquire(t, lk)
+				if l.Token() <= last {
+					t.Errorf("%d: token %d after %d", i, l.Token(), last)
+				}
+				last = l.Token()
+				locktest.Release(t, l)
+				down.Start()
+				_ = c.Close()
+			}
+		})
 	}
 }
 
-func TestAStaleWriterIsRefused(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		guard := fencing.NewMemoryGuard()
-		stale := acquire(t, w.client().Mutex("a"))
-		wantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil)
-		wantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil) // a holder may write twice
-		time.Sleep(2 * ttl)
-		next := acquire(t, w.client().Mutex("a"))
-		wantErr(t, guard.Check(t.Context(), "a", next.Token()), nil)
-		wantErr(t, guard.Check(t.Context(), "a", stale.Token()), fencing.ErrStale)
-	})
+// I3, with no counter lost: quorums and clients' clocks may be anything. The simulation plays many more.
+func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	locktest.WarmUp(t, locktest.Open(t, servers), servers)
+	const turns = 50
+	var k tokenChecker
+	var wg sync.WaitGroup
+	for i := range 8 {
+		off := []time.Duration{0, time.Hour, -time.Hour, 900 * time.Millisecond, -900 * time.Millisecond, time.Minute, -time.Minute, 0}[i]
+		c := locktest.OpenSkewed(t, servers, off, redlock.WithRetry(redlock.RetryPolicy{Delay: 2 * time.Millisecond}))
+		wg.Go(func() {
+			for range turns {
+				l := locktest.AcquireBackground(t, c.Mutex("doc"))
+				k.record(t, l)
+				locktest.ReleaseBackground(t, l)
+			}
+		})
+	}
+	stop := rotateQuorums(servers)
+	wg.Wait()
+	stop()
+	if k.n != 8*turns {
+		t.Errorf("%d leases, want %d", k.n, 8*turns)
+	}
 }
 
-func TestHoldersAreUnique(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
-		c, d := w.client(), w.client()
-		seen := map[string]bool{}
-		for range 500 {
-			for _, m := range []*redlock.Mutex{c.Mutex("a"), d.Mutex("a")} {
-				l := acquire(t, m)
-				if seen[l.Holder()] {
-					t.Fatalf("holder %s twice", l.Holder())
-				}
-				seen[l.Holder()] = true
-				release(t, l)
+// I3, with counters lost: by expiry, and by a minority that was wiped while nothing was held.
+func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithNodeTimeout(100*time.Millisecond))
+	locktest.WarmUp(t, c, servers)
+	var k tokenChecker
+	m := c.Mutex("doc", redlock.WithTTL(time.Second), redlock.WithFenceIdleTTL(20*time.Millisecond))
+	lease := func() {
+		l := locktest.AcquireBackground(t, m)
+		k.record(t, l)
+		_ = l.Release(t.Context()) // a machine that is busy may have lost it
+	}
+	for i := range 12 {
+		lease()
+		servers[i%3].DB.FlushAll(t.Context())
+		lease()
+	}
+	redistest.Eventually(t, "the counters have expired", func() bool {
+		return len(servers[0].Keys("*doc*"))+len(servers[1].Keys("*doc*"))+len(servers[2].Keys("*doc*")) == 0
+	})
+	lease()
+}
+
+// tokens checks what is handed out on one name: strictly increasing in the order of the grants, so unique too.
+type tokenChecker struct {
+	mu   sync.Mutex
+	last fencing.Token
+	n    int
+}
+
+// take is called while the lease is held, so its order is that of the grants.
+func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
+	t.Helper()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if l.Token() <= k.last {
+		t.Errorf("token %d after %d", l.Token(), k.last)
+	}
+	k.last = l.Token()
+	k.n++
+}
+
+// breakQuorums makes another master refuse every few milliseconds, so that quorums change.
+func rotateQuorums(servers []*redistest.Server) (stop func()) {
+	done, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		for {
+			s := servers[rand.IntN(len(servers))]
+			s.Freeze()
+			time.Sleep(rand.N(5 * time.Millisecond))
+			s.Thaw()
+			select {
+			case <-done:
+				return
+			case <-time.After(rand.N(5 * time.Millisecond)):
 			}
 		}
-	})
+	}()
+	return func() { close(done); <-ended }
 }

@@ -6,27 +6,28 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 )
 
-// latency delays every call by d.
-func latency(d time.Duration) meddler { return func(*node.Op) fault { return fault{delay: d} } }
-
 // Each caller is nearest to another healthy master, so their first attempts split the vote.
 func TestTry_SplitVoteHasWinner(t *testing.T) {
-	locks := map[string]func(c *peer) redlock.Locker{
-		"mutex":      func(c *peer) redlock.Locker { return c.Mutex("a") },
-		"fair mutex": func(c *peer) redlock.Locker { return c.Mutex("a", redlock.WithFair(true)) },
-		"group":      func(c *peer) redlock.Locker { return c.Group([]string{"a", "b"}) },
-		"semaphore":  func(c *peer) redlock.Locker { return c.Semaphore("a", 1) },
-		"writer":     func(c *peer) redlock.Locker { return c.RWMutex("a").Writer() },
+	locks := map[string]func(c *locktest.Client) redlock.Locker{
+		"mutex":      func(c *locktest.Client) redlock.Locker { return c.Mutex("a") },
+		"fair mutex": func(c *locktest.Client) redlock.Locker { return c.Mutex("a", redlock.WithFair(true)) },
+		"group":      func(c *locktest.Client) redlock.Locker { return c.Group([]string{"a", "b"}) },
+		"semaphore":  func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1) },
+		"writer":     func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Writer() },
 	}
 	for name, lock := range locks {
 		for _, tt := range []struct {
@@ -34,18 +35,18 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 			roundTrip              time.Duration
 		}{{2, 0, 2, 2 * ms}, {3, 1, 2, 2 * ms}, {4, 1, 3, 2 * ms}, {5, 2, 3, 2 * ms}, {3, 1, 2, 80 * ms}, {3, 1, 50, 20 * ms}} {
 			t.Run(fmt.Sprint(name, tt), func(t *testing.T) {
-				bubble(t, tt.masters, func(t *testing.T, w *world) {
+				locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
 					healthy := tt.masters - tt.hung
-					for _, n := range w.nodes[healthy:] {
+					for _, n := range cl.Nodes[healthy:] {
 						n.Freeze()
 					}
 					var winners atomic.Int32
 					var tries sync.WaitGroup
 					began := time.Now()
 					for i := range tt.callers {
-						c := w.client()
-						c.meddle(latency(tt.roundTrip))
-						c.lines[i%healthy].meddle(latency(tt.roundTrip / 2))
+						c := cl.Client()
+						c.Inject(locktest.Latency(tt.roundTrip))
+						c.Links[i%healthy].Inject(locktest.Latency(tt.roundTrip / 2))
 						tries.Go(func() {
 							switch _, err := lock(c).TryAcquire(t.Context()); {
 							case err == nil:
@@ -56,7 +57,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 						})
 					}
 					tries.Wait()
-					if winners.Load() != 1 || time.Since(began) > 20*limit {
+					if winners.Load() != 1 || time.Since(began) > 20*locktest.NodeTimeout {
 						t.Errorf("%d winners after %v", winners.Load(), time.Since(began))
 					}
 				})
@@ -67,13 +68,13 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 
 // Every master is full, but only of attempts that fail.
 func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var winners atomic.Int32
 		var tries sync.WaitGroup
 		for i := range 6 {
-			c := w.client()
-			c.meddle(latency(2 * ms))
-			c.lines[i%3].meddle(latency(ms))
+			c := cl.Client()
+			c.Inject(locktest.Latency(2 * ms))
+			c.Links[i%3].Inject(locktest.Latency(ms))
 			tries.Go(func() {
 				if _, err := c.Semaphore("a", 2).TryAcquire(t.Context()); err == nil {
 					winners.Add(1)
@@ -88,11 +89,11 @@ func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
 }
 
 func TestTry_WaitsOnceForHungMaster(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[0], "a", "competitor", limit+5*ms)
-		w.nodes[2].Freeze()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "competitor", locktest.NodeTimeout+5*ms)
+		cl.Nodes[2].Freeze()
 		began := time.Now()
-		if _, err := w.client().Mutex("a").TryAcquire(t.Context()); err != nil || time.Since(began) >= 2*limit {
+		if _, err := cl.Client().Mutex("a").TryAcquire(t.Context()); err != nil || time.Since(began) >= 2*locktest.NodeTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
@@ -112,18 +113,18 @@ func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 		"one refusal and a hung master": {[]string{"x", free, hung}, redlock.ErrUndecided},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, len(tt.masters), func(t *testing.T, w *world) {
+			locktest.Run(t, len(tt.masters), func(t *testing.T, cl *locktest.Cluster) {
 				for i, holder := range tt.masters {
 					if holder == hung {
-						w.nodes[i].Freeze()
+						cl.Nodes[i].Freeze()
 					} else if holder != free {
-						take(t, w.nodes[i], "a", holder, ttl)
+						locktest.SetLock(t, cl.Nodes[i], "a", holder, ttl)
 					}
 				}
-				c, began := w.client(), time.Now()
-				c.lines[len(tt.masters)-1].meddle(latency(ms))
-				ran, err := redlock.TryDo(t.Context(), c.Mutex("a"), nothing)
-				if ran || !errors.Is(err, tt.want) || time.Since(began) > 3*limit {
+				c, began := cl.Client(), time.Now()
+				c.Links[len(tt.masters)-1].Inject(locktest.Latency(ms))
+				ran, err := redlock.TryDo(t.Context(), c.Mutex("a"), locktest.Noop)
+				if ran || !errors.Is(err, tt.want) || time.Since(began) > 3*locktest.NodeTimeout {
 					t.Errorf("after %v: %v, %v, want false, %v", time.Since(began), ran, err, tt.want)
 				}
 			})
@@ -132,24 +133,24 @@ func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 }
 
 func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		take(t, w.nodes[0], "a", "x", ttl)
-		take(t, w.nodes[1], "a", "x", limit)
-		w.nodes[2].Freeze()
-		m := w.client().Mutex("a", redlock.WithWait(time.Second))
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+		locktest.SetLock(t, cl.Nodes[1], "a", "x", locktest.NodeTimeout)
+		cl.Nodes[2].Freeze()
+		m := cl.Client().Mutex("a", redlock.WithWait(time.Second))
 		_, err := m.Acquire(t.Context())
-		wantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
 		_, err = m.Acquire(t.Context())
-		wantErr(t, err, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
 }
 
 func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
-	for competitorStays, want := range map[time.Duration]int{limit + 5*ms: http.StatusOK, ttl: http.StatusServiceUnavailable} {
-		bubble(t, 3, func(t *testing.T, w *world) {
-			take(t, w.nodes[0], "a", "competitor", competitorStays)
-			w.nodes[2].Freeze()
-			m, response := w.client().Mutex("a"), httptest.NewRecorder()
+	for competitorStays, want := range map[time.Duration]int{locktest.NodeTimeout + 5*ms: http.StatusOK, ttl: http.StatusServiceUnavailable} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.SetLock(t, cl.Nodes[0], "a", "competitor", competitorStays)
+			cl.Nodes[2].Freeze()
+			m, response := cl.Client().Mutex("a"), httptest.NewRecorder()
 			locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m }, httplock.WithLogger(slog.New(slog.DiscardHandler)))
 			locked(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/", http.NoBody))
 			if response.Code != want {
@@ -161,31 +162,161 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 
 // Every master is full, but never twice of the same holder.
 func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		c, competitor := w.client(), 0
-		c.meddle(only(node.Acquire, func(*node.Op) fault {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, competitor := cl.Client(), 0
+		c.Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
 			competitor++
-			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)}}
+			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)}}
 		}))
 		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
 }
 
 func TestTry_LosersDoNotProlongEachOther(t *testing.T) {
-	bubble(t, 5, func(t *testing.T, w *world) {
-		for _, n := range w.nodes[2:] {
-			take(t, n, "a", "holder", ttl)
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes[2:] {
+			locktest.SetLock(t, n, "a", "holder", ttl)
 		}
-		c, competitor := w.client(), 0
-		c.lines[4].meddle(cut)
-		c.lines[0].meddle(only(node.Acquire, func(*node.Op) fault {
+		c, competitor := cl.Client(), 0
+		c.Links[4].Inject(locktest.Disconnect)
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
 			competitor++
-			return fault{vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint(competitor)}}
+			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint(competitor)}}
 		}))
-		c.lines[1].meddle(latency(20 * ms))
-		if d := took(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > 3*limit {
+		c.Links[1].Inject(locktest.Latency(20 * ms))
+		if d := locktest.Elapsed(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > 3*locktest.NodeTimeout {
 			t.Errorf("a try that could not win took %v", d)
 		}
 	})
+}
+
+func TestTry_HungMajorityTimesOut(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		for _, n := range cl.Majority() {
+			n.Freeze()
+		}
+		if d := locktest.Elapsed(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > locktest.NodeTimeout {
+			t.Errorf("a try took %v, one node may take %v", d, locktest.NodeTimeout)
+		}
+	})
+}
+
+// Whoever only tries leaves no ticket, held or not, node down or not.
+func TestTry_LeavesNoKeys(t *testing.T) {
+	t.Parallel()
+	for _, down := range []bool{false, true} {
+		locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
+			if down {
+				cl.Nodes[0].Stop()
+			}
+			before := strings.Join(slices.Sorted(slices.Values(append(cl.Locks(), cl.LeakedKeys()...))), "\n")
+			c := cl.Client()
+			for range 20 {
+				_, err := newLock(c.Client).TryAcquire(t.Context())
+				locktest.WantErr(t, err, redlock.ErrNotAcquired)
+				time.Sleep(ms)
+				if after := strings.Join(slices.Sorted(slices.Values(append(cl.Locks(), cl.LeakedKeys()...))), "\n"); after != before {
+					t.Fatalf("a try left a mark:\n%s\nbefore:\n%s", after, before)
+				}
+			}
+			locktest.Release(t, l)
+		})
+	}
+}
+
+func TestTry_OneRoundIfHolderIsKnown(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		c := cl.Client()
+		locktest.WantElapsed(t, 0, func() {
+			_, err := c.Mutex("a").TryAcquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
+		})
+		if n := len(c.Sent(node.Acquire)); n != 1 {
+			t.Errorf("%d attempts", n)
+		}
+	})
+}
+
+func TestTry_BoundedWithSlowNode(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		cl.Nodes[0].Delay(5 * locktest.NodeTimeout)
+		c := cl.Client()
+		var wg sync.WaitGroup
+		for range 100 {
+			wg.Go(func() {
+				if d := locktest.Elapsed(func() {
+					_, err := c.Mutex("a").TryAcquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrNotAcquired)
+				}); d > 0 {
+					t.Errorf("a try took %v, two nodes answer at once", d)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+// Two others share the nodes, so that no holder is named by a quorum and the try is repeated.
+func TestTry_BoundedOnSplitVote(t *testing.T) {
+	for _, delay := range []time.Duration{0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 6 / 10, locktest.NodeTimeout * 9 / 10} {
+		t.Run(delay.String(), func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				locktest.SetLock(t, cl.Nodes[0], "a", "x", time.Hour)
+				locktest.SetLock(t, cl.Nodes[1], "a", "y", time.Hour)
+				for _, n := range cl.Nodes {
+					n.Delay(delay)
+				}
+				c := cl.Client()
+				if d := locktest.Elapsed(func() {
+					_, err := c.Mutex("a").TryAcquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) { // only a second attempt tells leftovers from competitors
+					t.Errorf("a try took %v, one node may take %v", d, locktest.NodeTimeout)
+				}
+				if n := len(c.Sent(node.Acquire)); n > 20 {
+					t.Errorf("%d rounds", n)
+				}
+				time.Sleep(locktest.NodeTimeout)
+				cl.WantLocks(2)
+			})
+		})
+	}
+}
+
+// Of callers that race for a free name, somebody wins: they must not split the nodes for ever.
+func TestTry_RaceHasWinner(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	var clients []*redlock.Client
+	for range 3 { // whoever tries does so for as long as one node may take
+		c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(15*time.Second))
+		locktest.WarmUp(t, c, servers)
+		clients = append(clients, c)
+	}
+	for name, attempt := range map[string]func(m *redlock.Mutex) (*redlock.Lease, error){
+		"Acquire":    func(m *redlock.Mutex) (*redlock.Lease, error) { return m.Acquire(t.Context()) },
+		"TryAcquire": func(m *redlock.Mutex) (*redlock.Lease, error) { return m.TryAcquire(t.Context()) },
+	} {
+		for round := range 50 {
+			var won atomic.Int32
+			var wg sync.WaitGroup
+			for _, c := range clients {
+				wg.Go(func() {
+					if l, err := attempt(c.Mutex("race")); err == nil {
+						won.Add(1)
+						locktest.ReleaseBackground(t, l)
+					}
+				})
+			}
+			wg.Wait()
+			if won.Load() == 0 {
+				t.Errorf("%s: nobody won round %d", name, round)
+			}
+		}
+	}
 }

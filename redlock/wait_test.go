@@ -1,243 +1,57 @@
 package redlock_test
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
-const ms = time.Millisecond
-
-// claim is one lease as the watch sees it. permits is 0 for a mutex, group or writer, −1 for a reader.
-type claim struct {
-	l       *redlock.Lease
-	id      int
-	permits int
-	at      time.Time
-}
-
-// watch checks exclusion and tokens of one name (all claims are taken to be of one name and primitive).
-type watch struct {
-	t    *testing.T
-	seed uint64
-
-	mu     sync.Mutex
-	live   map[*redlock.Lease]claim
-	order  []claim
-	tokens map[fencing.Token]bool
-	top    fencing.Token
-	most   int
-	empty  time.Time     // since when nobody has held it
-	idle   time.Duration // the longest time for which nobody held it, between two grants
-}
-
-func newWatch(t *testing.T, seed uint64) *watch {
-	t.Helper()
-	return &watch{t: t, seed: seed, live: map[*redlock.Lease]claim{}, tokens: map[fencing.Token]bool{}}
-}
-
-// floor is the greatest token handed out so far: what is acquired from now on must have a greater one.
-func (a *watch) floor() fencing.Token {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.top
-}
-
-func (a *watch) granted(c claim, floor fencing.Token) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	c.at = time.Now()
-	if a.tokens[c.l.Token()] {
-		a.t.Errorf("seed %d, %v: token %d twice", a.seed, c.at, c.l.Token())
-	}
-	if c.permits == 0 {
-		floor = max(floor, a.top) // exclusive: whatever was granted so far came earlier
-	}
-	if c.l.Token() <= floor {
-		a.t.Errorf("seed %d, %v: token %d of %d, but %d had been handed out before", a.seed, c.at, c.l.Token(), c.id, floor)
-	}
-	if len(a.live) == 0 && len(a.order) > 0 {
-		a.idle = max(a.idle, c.at.Sub(a.empty))
-	}
-	a.tokens[c.l.Token()], a.top = true, max(a.top, c.l.Token())
-	a.live[c.l] = c
-	a.order = append(a.order, c)
-	a.check()
-}
-
-func (a *watch) check() {
-	readers, alone, permits := 0, 0, map[int]int{}
-	for l, c := range a.live {
-		if l.Validity() <= 0 {
-			continue
-		}
-		switch {
-		case c.permits == 0:
-			alone++
-		case c.permits < 0:
-			readers++
-		default:
-			permits[c.permits]++
-		}
-	}
-	if alone > 1 || alone == 1 && readers+len(permits) > 0 {
-		a.t.Errorf("seed %d, %v: %d exclusive leases beside %d readers", a.seed, time.Now(), alone, readers)
-	}
-	for k := range permits {
-		n := 0
-		for other, have := range permits {
-			if other <= k {
-				n += have
-			}
-		}
-		a.most = max(a.most, n)
-		if n > k {
-			a.t.Errorf("seed %d, %v: %d leases of %d permits", a.seed, time.Now(), n, k)
-		}
-	}
-}
-
-func (a *watch) ended(l *redlock.Lease) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.live, l)
-	if len(a.live) == 0 {
-		a.empty = time.Now()
-	}
-}
-
-// use acquires, holds for d, and releases; false if it was not acquired.
-func (a *watch) use(ctx context.Context, lk redlock.Locker, id, permits int, d time.Duration) bool {
-	floor := a.floor()
-	l, err := lk.Acquire(ctx)
-	if err != nil {
-		if ctx.Err() == nil {
-			a.t.Errorf("seed %d, %v: waiter %d: %v", a.seed, time.Now(), id, err)
-		}
-		return false
-	}
-	a.granted(claim{l: l, id: id, permits: permits}, floor)
-	pause(l.Context(), d)
-	a.ended(l)
-	_ = l.Release(context.Background())
-	return true
-}
-
-// gap returns the longest time between two grants, less the hold.
-func (a *watch) gap(hold time.Duration) time.Duration { return slices.Max(append(a.gaps(hold), 0)) }
-
-// gaps returns the times between two grants, less the hold, the longest first.
-func (a *watch) gaps(hold time.Duration) (all []time.Duration) {
-	for i := 1; i < len(a.order); i++ {
-		all = append(all, a.order[i].at.Sub(a.order[i-1].at)-hold)
-	}
-	slices.SortFunc(all, func(a, b time.Duration) int { return cmp.Compare(b, a) })
-	return all
-}
-
-// wantOrder checks that n were granted, in the order of their ids; readers beside readers in any order, and permits that are
-// free together almost: one of two that nodes grant side by side may have to settle its slot or its token first.
-func (a *watch) wantOrder(n int) {
-	a.t.Helper()
-	if len(a.order) != n {
-		a.t.Errorf("seed %d: %d were granted, want %d", a.seed, len(a.order), n)
-	}
-	for i, c := range a.order {
-		for _, before := range a.order[:i] {
-			late := c.at.Sub(before.at)
-			if c.permits > 1 {
-				late -= 100 * ms
-			}
-			if before.id > c.id && late > 0 && (before.permits >= 0 || c.permits >= 0) {
-				a.t.Errorf("seed %d: %d was granted %v before %d", a.seed, before.id, c.at.Sub(before.at), c.id)
-				return
-			}
-		}
-	}
-}
-
-// wantIdle checks that nothing but fencing counters is left, once every TTL and heartbeat has passed.
-func (w *world) wantIdle(after time.Duration) {
-	w.t.Helper()
-	time.Sleep(after)
-	synctest.Wait()
-	if left := append(w.locks(), w.litter()...); len(left) > 0 {
-		w.t.Errorf("left behind %v after all is over: %d keys, as %q", after, len(left), left[:min(6, len(left))])
-	}
-}
-
-// kinds are all primitives whose leases exclude each other, on one name.
-var kinds = map[string]func(c *redlock.Client, opts ...redlock.Option) redlock.Locker{
-	"mutex": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Mutex("a", o...) },
-	"fair": func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
-		return c.Mutex("a", append(o, redlock.WithFair(true))...)
-	},
-	"group": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Group([]string{"a", "b"}, o...) },
-	"fair group": func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
-		return c.Group([]string{"a", "b"}, append(o, redlock.WithFair(true))...)
-	},
-	"one permit": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Semaphore("a", 1, o...) },
-	"writer":     func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Writer() },
-}
-
-func eachKind(t *testing.T, n int, f func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker)) {
-	t.Helper()
-	for _, kind := range []string{"mutex", "fair", "group", "fair group", "one permit", "writer"} {
-		t.Run(kind+strconv.Itoa(n), func(t *testing.T) {
-			t.Parallel()
-			bubble(t, n, func(t *testing.T, w *world) { f(t, w, kinds[kind]) })
-		})
-	}
-}
-
 // No waiter sleeps on although the lock is free; all come in, and nothing is left.
-func TestManyWaitersAllGetInWithoutGaps(t *testing.T) {
+func TestWaiters_ServedWithoutGaps(t *testing.T) {
 	t.Parallel()
-	eachKind(t, 3, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
-		a := newWatch(t, 0)
-		var clients []*peer
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		chk := locktest.NewChecker(t, 0)
+		var clients []*locktest.Client
 		for range 10 {
-			clients = append(clients, w.client())
+			clients = append(clients, cl.Client())
 		}
 		start := time.Now()
 		var wg sync.WaitGroup
 		for i := range 100 {
-			wg.Go(func() { a.use(t.Context(), of(clients[i%10].Client), i, 0, 10*ms) })
+			wg.Go(func() { chk.Use(t.Context(), newLock(clients[i%10].Client), i, 0, 10*ms) })
 		}
 		wg.Wait()
-		if len(a.order) != 100 {
-			t.Errorf("%d grants", len(a.order))
+		if len(chk.Grants) != 100 {
+			t.Errorf("%d grants", len(chk.Grants))
 		}
 		if d := time.Since(start); d > 100*10*ms*3/2 {
 			t.Errorf("took %v", d)
 		}
-		if g := a.gap(10 * ms); g > 300*ms {
+		if g := chk.MaxGap(10 * ms); g > 300*ms {
 			t.Errorf("free for %v with waiters", g)
 		}
-		w.wantIdle(11 * time.Second)
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
 // The holder's keys vanish on all nodes, so no release calls anybody; only the TTL and the poll remain.
-func TestWaitingGoesOnWhenTheHolderDies(t *testing.T) {
+func TestWaiters_SurviveHolderCrash(t *testing.T) {
 	t.Parallel()
-	eachKind(t, 5, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
-		acquire(t, of(w.client().Client, redlock.WithTTL(2*time.Second))) // and dies
+	locktest.RunEachKind(t, 5, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(2*time.Second))) // and dies
 		start := time.Now()
-		a := newWatch(t, 0)
+		chk := locktest.NewChecker(t, 0)
 		var wg sync.WaitGroup
 		for i := range 20 {
-			c := w.client()
-			wg.Go(func() { a.use(t.Context(), of(c.Client), i, 0, ms) })
+			c := cl.Client()
+			wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
 		}
 		wg.Wait()
 		if d := time.Since(start); d < 1980*ms || d > 2500*ms {
@@ -246,43 +60,43 @@ func TestWaitingGoesOnWhenTheHolderDies(t *testing.T) {
 	})
 }
 
-func TestWaitingGoesOnWhenAllNodesForget(t *testing.T) {
+func TestWaiters_SurviveTotalDataLoss(t *testing.T) {
 	t.Parallel()
-	eachKind(t, 3, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
-		w.guard = unguarded
-		acquire(t, of(w.client().Client, redlock.WithTTL(time.Hour)))
-		a := newWatch(t, 0)
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		cl.Options = locktest.Unguarded
+		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
+		chk := locktest.NewChecker(t, 0)
 		var wg sync.WaitGroup
 		for i := range 20 {
-			c := w.client()
-			wg.Go(func() { a.use(t.Context(), of(c.Client), i, 0, ms) })
+			c := cl.Client()
+			wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
 		}
 		time.Sleep(5 * time.Second)
 		start := time.Now()
-		for _, n := range w.nodes {
+		for _, n := range cl.Nodes {
 			n.Wipe()
 		}
 		wg.Wait()
 		if d := time.Since(start); d > 2*time.Second {
 			t.Errorf("20 waiters were done %v after the locks and queues vanished", d)
 		}
-		w.wantIdle(11 * time.Second)
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
 // Waiters give up at random instants, often just when it is their turn: the others lose no turn.
-func TestWaitsCancelledAtRandomInstantsLeaveNothing(t *testing.T) {
+func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	eachKind(t, 3, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		a := newWatch(t, seed)
-		for _, n := range w.nodes {
+		chk := locktest.NewChecker(t, seed)
+		for _, n := range cl.Nodes {
 			n.Delay(time.Duration(1+rnd.IntN(5)) * ms)
 		}
-		var clients []*peer
+		var clients []*locktest.Client
 		for range 8 {
-			clients = append(clients, w.client())
+			clients = append(clients, cl.Client())
 		}
 		stay, wg := 0, sync.WaitGroup{}
 		for i := range 100 {
@@ -295,87 +109,424 @@ func TestWaitsCancelledAtRandomInstantsLeaveNothing(t *testing.T) {
 				time.Sleep(at)
 				ctx, cancel := context.WithTimeout(t.Context(), d)
 				defer cancel()
-				a.use(ctx, of(clients[i%8].Client), i, 0, 10*ms)
+				chk.Use(ctx, newLock(clients[i%8].Client), i, 0, 10*ms)
 			})
 		}
 		wg.Wait()
 		stayed := 0
-		for _, c := range a.order {
-			if c.id%5 == 0 {
+		for _, c := range chk.Grants {
+			if c.ID%5 == 0 {
 				stayed++
 			}
 		}
 		if stayed != stay {
 			t.Errorf("seed %d: %d of %d patient waiters", seed, stayed, stay)
 		}
-		if g := a.gap(10 * ms); g > 400*ms {
+		if g := chk.MaxGap(10 * ms); g > 400*ms {
 			t.Errorf("seed %d: free for %v with waiters", seed, g)
 		}
-		w.wantIdle(11 * time.Second)
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
 // All waiters but the last are cancelled at the instant of the release.
-func TestAReleaseThatMeetsACancelWakesTheNext(t *testing.T) {
+func TestWaiters_CancelDuringReleaseWakesNext(t *testing.T) {
 	t.Parallel()
-	eachKind(t, 3, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		for off := -5 * ms; off <= 5*ms; off += ms {
-			for _, n := range w.nodes {
+			for _, n := range cl.Nodes {
 				n.Delay(2 * ms)
 			}
-			l := acquire(t, of(w.client().Client, redlock.WithTTL(time.Hour)))
+			l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
 			ctx, cancel := context.WithCancel(t.Context())
-			a := newWatch(t, 0)
+			chk := locktest.NewChecker(t, 0)
 			var wg sync.WaitGroup
 			for i := range 5 {
-				c := w.client()
-				wg.Go(func() { a.use(ctx, of(c.Client), i, 0, 0) })
+				c := cl.Client()
+				wg.Go(func() { chk.Use(ctx, newLock(c.Client), i, 0, 0) })
 				time.Sleep(10 * ms)
 			}
-			last := w.client()
+			last := cl.Client()
 			var got time.Time
-			wg.Go(func() { a.use(t.Context(), of(last.Client), 5, 0, 0); got = time.Now() })
+			wg.Go(func() { chk.Use(t.Context(), newLock(last.Client), 5, 0, 0); got = time.Now() })
 			time.Sleep(500 * ms)
 			time.AfterFunc(10*ms+off, cancel)
 			time.Sleep(10 * ms)
 			released := time.Now()
-			release(t, l)
+			locktest.Release(t, l)
 			wg.Wait()
 			if d := got.Sub(released); d > 350*ms {
 				t.Errorf("cancel %v from the release: the last one was done after %v", off, d)
 			}
-			w.wantIdle(4 * time.Second)
+			cl.WantNoLeaks(4 * time.Second)
 		}
 	})
 }
 
-func TestAClosedClientLeavesNoTicketAndPassesItsTurn(t *testing.T) {
+func TestWaiters_CloseDequeuesAndWakesNext(t *testing.T) {
 	t.Parallel()
-	eachKind(t, 3, func(t *testing.T, w *world, of func(c *redlock.Client, o ...redlock.Option) redlock.Locker) {
-		l := acquire(t, of(w.client().Client, redlock.WithTTL(time.Hour)))
-		dying, living := w.client(), w.client()
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
+		dying, living := cl.Client(), cl.Client()
 		var wg sync.WaitGroup
 		for range 10 {
 			wg.Go(func() {
-				l, err := of(dying.Client).Acquire(t.Context())
+				l, err := newLock(dying.Client).Acquire(t.Context())
 				if err == nil { // just before the end
 					<-l.Context().Done()
 					err = context.Cause(l.Context())
 				}
-				wantErr(t, err, redlock.ErrClosed)
+				locktest.WantErr(t, err, redlock.ErrClosed)
 			})
 		}
 		time.Sleep(50 * ms)
 		var got time.Time
-		wg.Go(func() { release(t, acquire(t, of(living.Client))); got = time.Now() })
+		wg.Go(func() { locktest.Release(t, locktest.Acquire(t, newLock(living.Client))); got = time.Now() })
 		time.Sleep(50 * ms)
 		released := time.Now()
-		release(t, l)
+		locktest.Release(t, l)
 		_ = dying.Close()
 		wg.Wait()
 		if d := got.Sub(released); d > 300*ms {
 			t.Errorf("in after %v", d)
 		}
-		w.wantIdle(4 * time.Second)
+		cl.WantNoLeaks(4 * time.Second)
+	})
+}
+
+func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
+	for name, lock := range map[string]func(c *locktest.Client) redlock.Locker{
+		"fair group": func(c *locktest.Client) redlock.Locker { return c.Group([]string{"a", "b"}, redlock.WithFair(true)) },
+		"semaphore":  func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1) },
+		"writer":     func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Writer() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				const waiters = 100
+				crowded, late := cl.Client(), cl.Client()
+				held := locktest.Acquire(t, lock(late))
+				served := make(chan int, waiters+1)
+				for i, c := range append(slices.Repeat([]*locktest.Client{crowded}, waiters), late) {
+					go func() {
+						_ = redlock.Do(t.Context(), lock(c), func(context.Context) error { served <- i; return nil })
+					}()
+					time.Sleep(ms)
+				}
+				before := crowded.Links[0].Calls()
+				time.Sleep(2 * node.TicketTTL)
+				if sent := crowded.Links[0].Calls() - before; sent > 2*waiters {
+					t.Errorf("%d scripts for %d waiters in %v", sent, waiters, 2*node.TicketTTL)
+				}
+				locktest.Release(t, held)
+				for want := range waiters + 1 {
+					if got := <-served; got != want {
+						t.Fatalf("waiter %d was served before waiter %d", got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// An expiry sends no wake-ups, so each waiter must pass the news on.
+func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		rw := cl.Client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithWait(1300*ms))
+		crashed := cl.Client()
+		locktest.Acquire(t, crashed.RWMutex("a", redlock.WithTTL(time.Second)).Writer())
+		crashed.Inject(locktest.Disconnect)
+		var readers sync.WaitGroup
+		for range 100 {
+			readers.Go(func() {
+				if _, err := rw.Reader().Acquire(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		readers.Wait()
+	})
+}
+
+func TestWaiters_ParkedOnesDequeueWithoutQuorum(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, observer := cl.Client(), cl.Client().Semaphore("a", 1)
+		locktest.Acquire(t, observer)
+		for range 400 {
+			go func() { _, _ = c.Semaphore("a", 1).Acquire(t.Context()) }()
+		}
+		time.Sleep(locktest.NodeTimeout)
+		cl.Nodes[1].Freeze()
+		cl.Nodes[2].Freeze()
+		time.Sleep(node.TicketTTL)
+		left := map[string]bool{}
+		for _, s := range c.Sent(node.Dequeue) {
+			left[s.Op.Ticket.Waiter] = true
+		}
+		if len(left) < 400 {
+			t.Errorf("%d of 400 waiters have left the master that they still reach", len(left))
+		}
+	})
+}
+
+// 32 acquires per round trip admit the last of the woken readers only after its ticket would have expired.
+func TestWaiters_KeepTicketAtInFlightLimit(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		const readers = 400
+		c, writer := cl.Client(redlock.WithNodeTimeout(time.Second)), cl.Client().RWMutex("a").Writer()
+		held := locktest.Acquire(t, writer)
+		for range readers {
+			go func() { _ = redlock.Do(t.Context(), c.RWMutex("a").Reader(), locktest.Noop) }()
+		}
+		time.Sleep(locktest.NodeTimeout)
+		c.Inject(locktest.Latency(450 * ms))
+		locktest.Release(t, held)
+		time.Sleep(node.TicketTTL + time.Second)
+		status, err := cl.Client().RWMutex("a").Inspect(t.Context())
+		if served := 9 * 32; err != nil || status.Waiting < readers-served {
+			t.Errorf("%d tickets after at most %d of %d readers were served: %v", status.Waiting, served, readers, err)
+		}
+		c.Inject(nil)
+	})
+}
+
+func TestWaiters_DeadUnfairOnesAddBoundedDelay(t *testing.T) {
+	for _, kind := range []string{"mutex", "group"} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			for range 5 {
+				c := cl.Client()
+				wg.Go(func() { _, _ = locktest.ExclusiveKinds[kind](c.Client).Acquire(ctx) })
+				time.Sleep(10 * ms)
+				time.AfterFunc(200*ms, func() { c.Inject(locktest.Disconnect) })
+			}
+			rnd := rand.New(rand.NewPCG(1, 1))
+			var got time.Time
+			wg.Go(func() {
+				locktest.Release(t, locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client)))
+				got = time.Now()
+			})
+			time.Sleep(time.Duration(300+rnd.IntN(100)) * ms)
+			released := time.Now()
+			locktest.Release(t, l)
+			time.Sleep(5 * time.Second)
+			cancel()
+			wg.Wait()
+			if d := got.Sub(released); d > 950*ms { // for each its 100 ms, and up to 80 ms until the next one looks
+				t.Errorf("%s: in after %v, behind 5 dead of 100 ms each", kind, d)
+			}
+		})
+	}
+}
+
+func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{1, 2, 4, 7} {
+		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			for i := range (n - 1) / 2 {
+				cl.Nodes[i].Freeze()
+			}
+			chk := locktest.NewChecker(t, 0)
+			start := time.Now()
+			var wg sync.WaitGroup
+			for i := range 30 {
+				c := cl.Client()
+				wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, 5*ms) })
+				time.Sleep(ms)
+			}
+			wg.Wait()
+			if d := time.Since(start); d > 2*time.Second {
+				t.Errorf("30 holds of 5 ms took %v", d)
+			}
+			if g := chk.MaxGap(5 * ms); g > 300*ms {
+				t.Errorf("free for %v with waiters", g)
+			}
+		})
+	}
+}
+
+// A client whose link takes longer than a reservation is not passed for ever by those that are near.
+func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
+	t.Parallel()
+	for _, rtt := range []time.Duration{60 * ms, 150 * ms, 350 * ms} {
+		t.Run(rtt.String(), func(t *testing.T) {
+			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+				chk := locktest.NewChecker(t, 0)
+				ctx, cancel := context.WithCancel(t.Context())
+				var wg sync.WaitGroup
+				for i := range 6 {
+					c := cl.Client()
+					wg.Go(func() {
+						for ctx.Err() == nil {
+							chk.Use(ctx, newLock(c.Client), i, 0, 5*ms)
+						}
+					})
+				}
+				far := cl.NewClient(locktest.SkewedClock(0), redlock.WithNodeTimeout(500*ms))
+				for i := range far.Links {
+					locktest.InjectAll([]*locktest.Client{far}, i, func(*node.Op) locktest.Fault { return locktest.Fault{Delay: rtt} })
+				}
+				for range 3 {
+					start := time.Now()
+					limited, done := context.WithTimeout(ctx, time.Minute)
+					if l, err := newLock(far.Client).Acquire(limited); err != nil {
+						t.Errorf("not in after %v: %v", time.Since(start), err)
+					} else {
+						if d := time.Since(start); d > 10*time.Second {
+							t.Errorf("in after %v", d)
+						}
+						chk.Granted(locktest.Grant{Lease: l, ID: 99}, 0)
+						chk.Ended(l)
+						_ = l.Release(ctx)
+					}
+					done()
+				}
+				cancel()
+				wg.Wait()
+				if g := chk.MaxGap(5 * ms); g > 3500*ms {
+					t.Errorf("free for %v with waiters", g)
+				}
+			})
+		})
+	}
+}
+
+// A long time in line costs heartbeats and a slow poll, no more; and the order is still that of arrival.
+func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
+	t.Parallel()
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(24*time.Hour)))
+		chk := locktest.NewChecker(t, 0)
+		var wg sync.WaitGroup
+		var clients []*locktest.Client
+		for i := range 8 {
+			c := cl.Client()
+			clients = append(clients, c)
+			wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
+			time.Sleep(10 * ms)
+		}
+		time.Sleep(time.Minute)
+		for i, c := range clients {
+			if rate := float64(c.Links[0].Calls()) / 60; rate > 8 {
+				t.Errorf("waiter %d sends %.1f commands a second", i, rate)
+			}
+		}
+		start := time.Now()
+		locktest.Release(t, l)
+		wg.Wait()
+		chk.WantOrder(8)
+		if d := time.Since(start); d > 300*ms {
+			t.Errorf("8 hand-offs took %v", d)
+		}
+		cl.WantNoLeaks(11 * time.Second)
+	})
+}
+
+func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
+	t.Parallel()
+	for name, outage := range map[string]struct {
+		down       int
+		start, end func(cl *locktest.Cluster, i int)
+	}{
+		"two stopped":  {2, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Stop() }, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Start() }},
+		"three frozen": {3, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Freeze() }, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Thaw() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+				cl.Options = locktest.Unguarded
+				locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(5*time.Second))) // and dies
+				chk := locktest.NewChecker(t, 0)
+				var wg sync.WaitGroup
+				for i := range 8 {
+					c := cl.Client()
+					wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
+					time.Sleep(10 * ms)
+				}
+				for i := range outage.down {
+					outage.start(cl, i)
+				}
+				time.Sleep(30 * time.Second)
+				if len(chk.Grants) > 0 {
+					t.Errorf("%d grants without a quorum", len(chk.Grants))
+				}
+				start := time.Now()
+				for i := range outage.down {
+					outage.end(cl, i)
+				}
+				wg.Wait()
+				if d := chk.Grants[0].At.Sub(start); d > 5500*ms {
+					t.Errorf("the first came in %v after the outage", d)
+				}
+				if d := time.Since(start); d > 12*time.Second {
+					t.Errorf("8 holds of 1 ms were done %v after the outage", d)
+				}
+				cl.WantNoLeaks(11 * time.Second)
+			})
+		})
+	}
+}
+
+// A hold that ends by its maximum, or by the client's Close, calls the next one like a release.
+func TestWaiters_WokenByMaxHoldAndClose(t *testing.T) {
+	t.Parallel()
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithMaxHold(700*ms), redlock.WithAutoExtend(true)))
+		start := time.Now()
+		l := locktest.Acquire(t, newLock(cl.Client().Client))
+		if d := time.Since(start); d > 1000*ms {
+			t.Errorf("in after %v, the maximum is 700 ms", d)
+		}
+		locktest.Release(t, l)
+		closing := cl.Client()
+		locktest.Acquire(t, newLock(closing.Client))
+		time.AfterFunc(500*ms, func() { _ = closing.Close() })
+		start = time.Now()
+		locktest.Release(t, locktest.Acquire(t, newLock(cl.Client().Client)))
+		if d := time.Since(start); d > 800*ms {
+			t.Errorf("in after %v, the client was closed after 500 ms", d)
+		}
+		cl.WantNoLeaks(11 * time.Second)
+	})
+}
+
+// However many wait in however many clients, a release costs one message of each node.
+func TestWaiters_ReleaseWakesOnlyOne(t *testing.T) {
+	t.Parallel()
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Hour)))
+		clients := make([]*locktest.Client, 20)
+		for i := range clients {
+			clients[i] = cl.Client()
+		}
+		var wg sync.WaitGroup
+		got := make(chan *redlock.Lease, 200)
+		for i := range cap(got) {
+			wg.Go(func() { got <- locktest.Acquire(t, clients[i%len(clients)].Mutex("a", redlock.WithTTL(time.Hour))) })
+		}
+		time.Sleep(time.Minute)
+		heard := func() (n int64) {
+			for _, c := range clients {
+				n += c.Links[0].Messages.Load()
+			}
+			return n
+		}
+		for l != nil {
+			before := heard()
+			locktest.Release(t, l)
+			l = nil
+			time.Sleep(100 * ms)
+			if n := heard() - before; n > 1 || n == 0 && len(got) > 0 {
+				t.Fatalf("%d messages of one node for one release", n)
+			}
+			if len(got) > 1 {
+				t.Fatal("two hold it")
+			}
+			if len(got) == 1 {
+				l = <-got
+			}
+		}
+		wg.Wait()
+		cl.WantNoLeaks(11 * time.Second)
 	})
 }

@@ -2,12 +2,9 @@ package redlock_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -19,104 +16,115 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
-// works takes and releases a lock, and looks for its key in between.
-func works(t *testing.T, c *redlock.Client, db redis.UniversalClient) {
-	t.Helper()
-	l := mustAcquire(t, c.Mutex("open"))
-	redistest.Eventually(t, "the key is there", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 1 })
-	mustRelease(t, l)
-	redistest.Eventually(t, "the key is gone", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 0 })
+func TestOpen_SentinelURLFollowsFailover(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2)
+	watcher := redistest.StartSentinelServer(t, servers[0])
+	c := locktest.OpenURLs(t, []string{"redis+sentinel://" + watcher.Addr + "?master_name=m0"})
+	locktest.WantUsable(t, c, servers[0].DB)
+
+	host, port, _ := net.SplitHostPort(servers[1].Addr)
+	locktest.WantErr(t, watcher.DB.Do(t.Context(), "SENTINEL", "REMOVE", "m0").Err(), nil)
+	locktest.WantErr(t, watcher.DB.Do(t.Context(), "SENTINEL", "MONITOR", "m0", host, port, 1).Err(), nil)
+	servers[0].Kill()
+	locktest.WantUsable(t, c, servers[1].DB)
+
+	locktest.WantErr(t, c.Close(), nil)
+	redistest.Eventually(t, "only the test is connected to the Sentinel", func() bool {
+		return strings.Count(watcher.DB.ClientList(t.Context()).Val(), "\n") == 1
+	})
 }
 
-func TestOpenWithUserPasswordAndDatabase(t *testing.T) {
+func TestOpen_ClusterURLReachesAllShards(t *testing.T) {
+	t.Parallel()
+	shards, _ := redistest.StartCluster(t, 2)
+	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr})
+	for _, name := range []string{"{a}", "{b}"} {
+		locktest.AcquireBackground(t, c.Mutex(name, redlock.WithTTL(time.Minute)))
+	}
+	for _, s := range shards {
+		if keys := s.Keys("lock:*"); len(keys) != 1 {
+			t.Errorf("%s has the locks %q, want one", s.Addr, keys)
+		}
+		_, err := locktest.OpenURLs(t, []string{s.Addr}).Health(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "redis+cluster://") {
+			t.Errorf("Health of one shard: %v", err)
+		}
+	}
+}
+
+func TestOpen_WarnsOfLikelyMistakes(t *testing.T) {
+	t.Setenv("REDLOCK_NODES", "redis://:"+redistest.FreePort(t)+",")
+	var log locktest.Log
+	c, err := redlock.OpenEnv(redlock.WithKeyPrefix("x:"), log.Option())
+	locktest.WantErr(t, err, nil)
+	locktest.WantErr(t, c.Close(), nil)
+	for _, want := range []string{"has no host", "empty entry", "x::NAME"} {
+		awaitLogLine(t, &log, want)
+	}
+}
+
+func TestOpen_UserPasswordAndDatabase(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	s.DB.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">p@ss:word", "~*", "+@all")
-	c := openURLs(t, []string{"redis://locker:p%40ss%3Aword@" + s.Addr + "/3"})
+	c := locktest.OpenURLs(t, []string{"redis://locker:p%40ss%3Aword@" + s.Addr + "/3"})
 	db := redis.NewClient(&redis.Options{Addr: s.Addr, DB: 3})
 	defer db.Close()
-	works(t, c, db)
+	locktest.WantUsable(t, c, db)
 }
 
-// addLocker makes a user with the password p, who may do what docs/operations.md says that a client needs, on the servers; and what it says
-// that a cluster client needs too, if those are a cluster.
-func addLocker(t *testing.T, servers []*redistest.Server, clustered bool) {
-	t.Helper()
-	page, err := os.ReadFile("../docs/operations.md")
-	wantErr(t, err, nil)
-	_, rights, _ := strings.Cut(string(page), "ACL SETUSER locker on >PASSWORD ")
-	rights, rest, _ := strings.Cut(rights, "\n")
-	if clustered {
-		_, more, _ := strings.Cut(rest, "A cluster client needs `")
-		more, _, _ = strings.Cut(more, "`")
-		rights += " " + more
-	}
-	for _, s := range servers {
-		s.ACL(t, "locker on >p "+rights)
-	}
-}
-
-func TestTheDocumentedRightsAreEnough(t *testing.T) {
+func TestOpen_DocumentedACLSuffices(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	addLocker(t, servers, false)
+	addACLUser(t, servers, false)
 	urls := make([]string, len(servers))
 	for i, s := range servers {
 		urls[i] = "redis://locker:p@" + s.Addr + "/1"
 	}
 	eye := redis.NewClient(&redis.Options{Addr: servers[0].Addr, DB: 1})
 	defer eye.Close()
-	var log lines
-	c := openURLs(t, urls, redlock.WithTTL(time.Minute), log.logger())
-	mustRelease(t, mustAcquire(t, c.RWMutex("{r}").Reader()))
+	var log locktest.Log
+	c := locktest.OpenURLs(t, urls, redlock.WithTTL(time.Minute), log.Option())
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.RWMutex("{r}").Reader()))
 	for _, l := range []redlock.Locker{
 		c.Mutex("a"), c.Mutex("{b}:1", redlock.WithFair(true)), c.Mutex("m", redlock.WithMinHold(10*time.Millisecond)),
 		c.Group([]string{"{c}1", "{c}2"}), c.Semaphore("{d}", 1), c.RWMutex("{e}f").Writer(),
 	} {
-		lease := mustAcquire(t, l)
-		wantErr(t, lease.Extend(t.Context(), time.Minute), nil)
-		wantErr(t, lease.Verify(t.Context()), nil)
+		lease := locktest.AcquireBackground(t, l)
+		locktest.WantErr(t, lease.Extend(t.Context(), time.Minute), nil)
+		locktest.WantErr(t, lease.Verify(t.Context()), nil)
 		if of, is := l.(inspector); is {
 			inspect(t, of)
 		}
 		next := make(chan *redlock.Lease)
-		go func() { next <- mustAcquire(t, l) }()
+		go func() { next <- locktest.AcquireBackground(t, l) }()
 		redistest.Eventually(t, "it waits", func() bool { return len(eye.Keys(t.Context(), "*:line*").Val()) > 0 })
-		mustRelease(t, lease)
-		mustRelease(t, <-next)
+		locktest.ReleaseBackground(t, lease)
+		locktest.ReleaseBackground(t, <-next)
 	}
 	masters, err := c.Health(t.Context())
-	wantErr(t, err, nil)
+	locktest.WantErr(t, err, nil)
 	if h := masters[0]; h.Role != "master" || h.Mode != "standalone" || h.Version == "" || h.Eviction != "noeviction" || h.AppendOnly || len(h.ID) != 40 || h.Latency <= 0 {
 		t.Errorf("%+v", h)
 	}
-	wantErr(t, c.Close(), nil)
+	locktest.WantErr(t, c.Close(), nil)
 	if lines := log.String(); strings.Contains(lines, "NOPERM") || strings.Contains(lines, "level=WARN") {
 		t.Errorf("the log says\n%s", lines)
 	}
 }
 
-func TestOpenOverAUnixSocket(t *testing.T) {
+func TestOpen_UnixSocket(t *testing.T) {
 	socket := redistest.Socket(t)
 	s := redistest.Start(t, 1, "--unixsocket", socket)[0]
-	works(t, openURLs(t, []string{"unix://" + socket}), s.DB)
+	locktest.WantUsable(t, locktest.OpenURLs(t, []string{"unix://" + socket}), s.DB)
 }
 
-// startTLS starts a server that wants no certificate of its clients, and returns its address for TLS and who has signed its own.
-func startTLS(t *testing.T, args ...string) (s *redistest.Server, addr string, roots *x509.CertPool) {
-	t.Helper()
-	s, addr, cert, _ := redistest.StartTLS(t, append([]string{"--tls-auth-clients", "no"}, args...)...)
-	text, err := os.ReadFile(cert)
-	wantErr(t, err, nil)
-	roots = x509.NewCertPool()
-	roots.AppendCertsFromPEM(text)
-	return s, addr, roots
-}
-
-func TestOpenOverTLS(t *testing.T) {
+func TestOpen_TLS(t *testing.T) {
 	t.Parallel()
 	s, addr, roots := startTLS(t)
 	user := redis.NewClient(&redis.Options{Addr: addr, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}})
@@ -126,98 +134,41 @@ func TestOpenOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	works(t, c, s.DB)
+	locktest.WantUsable(t, c, s.DB)
 
 	// A URL has no place for roots, so the certificate is refused: by name, and not by hanging.
-	strict := openURLs(t, []string{"rediss://" + addr})
+	strict := locktest.OpenURLs(t, []string{"rediss://" + addr})
 	redistest.Eventually(t, "the error speaks of the certificate", func() bool { // loading the roots may take the first try
 		_, err = strict.Mutex("x").TryAcquire(t.Context())
-		wantErr(t, err, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		return strings.Contains(err.Error(), "certificate")
 	})
 }
 
-// Servers close connections that are idle. A job that runs now and then must not notice.
-func TestAConnectionThatWasClosedWhileIdleIsMadeAnew(t *testing.T) {
-	t.Parallel()
-	for _, secure := range []bool{false, true} {
-		t.Run(fmt.Sprintf("TLS=%v", secure), func(t *testing.T) {
-			t.Parallel()
-			s, addr, roots := startTLS(t)
-			opt := redis.Options{Addr: addr, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}
-			if !secure {
-				opt = redis.Options{Addr: s.Addr}
-			}
-			user := redis.NewClient(&opt)
-			defer user.Close()
-			c, err := redlock.New([]*redis.Client{user}, unhurried)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			closed := func() {
-				t.Helper()
-				logins := s.Calls("hello")
-				wantErr(t, s.DB.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err(), nil) // all but this one
-				redistest.Eventually(t, "the client has noticed", func() bool { return s.Calls("hello") > logins })
-			}
-			hourly := func(work func()) {
-				t.Helper()
-				ran, err := redlock.TryDo(t.Context(), c.Mutex("hourly", redlock.WithTTL(time.Minute)), func(context.Context) error {
-					work()
-					return nil
-				})
-				if !ran || err != nil {
-					t.Errorf("ran %v: %v", ran, err)
-				}
-			}
-			hourly(closed) // the release needs another connection
-			closed()
-			hourly(func() {}) // and so does the next acquire
-		})
-	}
-}
-
-// A round trip takes a quarter of what a node may take, and a connection several of them. Whoever needs one waits for it.
-func TestACallWaitsForItsConnectionOverALongLink(t *testing.T) {
-	t.Parallel()
-	_, addr, roots := startTLS(t)
-	link := redistest.NewSlowProxy(t, addr)
-	user := redis.NewClient(&redis.Options{Addr: link.Addr, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}})
-	defer user.Close()
-	c, err := redlock.New([]*redis.Client{user}, unhurried, redlock.WithTTL(time.Minute))
-	wantErr(t, err, nil)
-	defer c.Close()
-	link.Set(slowest / 9) // each way: it is connected within the limit, and answers after it
-	l, err := c.Mutex("far").TryAcquire(t.Context())
-	wantErr(t, err, nil)
-	mustRelease(t, l)
-}
-
 // What a server says to a first connection is often lost behind what comes of it, such as an EOF.
-func TestTheErrorOfAWrongPortSaysWhatToDo(t *testing.T) {
+func TestOpen_ExplainsWrongPort(t *testing.T) {
 	t.Parallel()
 	plain, secure, _ := startTLS(t)
 	sentinel, _ := redistest.StartSentinel(t)
 	full, fullToo, _ := startTLS(t, "--maxclients", "1") // the test's own eye
 	user := redis.NewClient(&redis.Options{Addr: plain.Addr, TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12}})
-	byUser, err := redlock.New([]*redis.Client{user}, unhurried)
-	wantErr(t, err, nil)
+	byUser, err := redlock.New([]*redis.Client{user}, locktest.WithRedisTimeout)
+	locktest.WantErr(t, err, nil)
 	t.Cleanup(func() { _ = errors.Join(byUser.Close(), user.Close()) })
 	for want, c := range map[string]*redlock.Client{
-		"speaks no TLS":              openURLs(t, []string{"rediss://" + plain.Addr}),
+		"speaks no TLS":              locktest.OpenURLs(t, []string{"rediss://" + plain.Addr}),
 		"no TLS, use redis://":       byUser,
-		"wants TLS, use rediss://":   openURLs(t, []string{"redis://" + secure}),
-		"port of a Sentinel":         openURLs(t, []string{"redis://" + sentinel}),
-		"max number of clients":      openURLs(t, []string{"redis://" + full.Addr}),
-		"raise maxclients":           openURLs(t, []string{"redis://u:p@" + full.Addr + "/1"}),
-		"maxclients is reached,":     openURLs(t, []string{"rediss://" + fullToo}),
-		"running in protected mode.": openURLs(t, []string{"redis://" + hangUp(t, "-DENIED Redis is running in protected mode.\r\n")}),
+		"wants TLS, use rediss://":   locktest.OpenURLs(t, []string{"redis://" + secure}),
+		"port of a Sentinel":         locktest.OpenURLs(t, []string{"redis://" + sentinel}),
+		"max number of clients":      locktest.OpenURLs(t, []string{"redis://" + full.Addr}),
+		"raise maxclients":           locktest.OpenURLs(t, []string{"redis://u:p@" + full.Addr + "/1"}),
+		"maxclients is reached,":     locktest.OpenURLs(t, []string{"rediss://" + fullToo}),
+		"running in protected mode.": locktest.OpenURLs(t, []string{"redis://" + startClosingServer(t, "-DENIED Redis is running in protected mode.\r\n")}),
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			_, err := c.Mutex("x").TryAcquire(t.Context())
-			wantErr(t, err, redlock.ErrNoQuorum)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %q", err, want)
 			}
@@ -225,22 +176,7 @@ func TestTheErrorOfAWrongPortSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// hangUp starts a server that says one thing to everybody, and hangs up.
-func hangUp(t *testing.T, word string) (addr string) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	wantErr(t, err, nil)
-	t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			_, _ = io.WriteString(conn, word)
-			_ = conn.Close()
-		}
-	}()
-	return l.Addr().String()
-}
-
-func TestASentinelClientIsOneNode(t *testing.T) {
+func TestNew_SentinelClientIsOneNode(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	sentinel, _ := redistest.StartSentinel(t, servers[2])
@@ -254,12 +190,12 @@ func TestASentinelClientIsOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	works(t, c, servers[2].DB)
+	locktest.WantUsable(t, c, servers[2].DB)
 
 	servers[0].DB.FlushAll(t.Context())
 	var record string
 	redistest.Eventually(t, "the master that was flushed is silent", func() bool {
-		works(t, c, servers[2].DB) // a quorum of others may be faster, and then it is not asked
+		locktest.WantUsable(t, c, servers[2].DB) // a quorum of others may be faster, and then it is not asked
 		record = servers[0].DB.Get(t.Context(), node.RecordKey("lock")).Val()
 		return strings.Contains(record, " ")
 	})
@@ -269,14 +205,14 @@ func TestASentinelClientIsOneNode(t *testing.T) {
 }
 
 // Every key of a name is in one slot, whatever the name, or the cluster would refuse the script.
-func TestAClusterClientIsOneNode(t *testing.T) {
+func TestNew_ClusterClientIsOneNode(t *testing.T) {
 	t.Parallel()
 	_, cluster := redistest.StartCluster(t, 2)
-	c, err := redlock.New([]redis.UniversalClient{cluster}, unhurried)
+	c, err := redlock.New([]redis.UniversalClient{cluster}, locktest.WithRedisTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
-	works(t, c, cluster)
+	locktest.WantUsable(t, c, cluster)
 	for _, name := range []string{"a", "{a}", "x{a}y", "a}b{", "{}", "}{", "x}", "{x", "x:fence", "é", "a,b"} {
 		l, err := c.Mutex(name).Acquire(t.Context())
 		if err != nil {
@@ -286,7 +222,7 @@ func TestAClusterClientIsOneNode(t *testing.T) {
 		if err := l.Extend(t.Context(), 20*time.Second); err != nil {
 			t.Errorf("%q: %v", name, err)
 		}
-		mustRelease(t, l)
+		locktest.ReleaseBackground(t, l)
 	}
 	if err := c.Close(); err != nil {
 		t.Error(err)
@@ -297,30 +233,30 @@ func TestAClusterClientIsOneNode(t *testing.T) {
 }
 
 // Some of what a cluster client asks for it needs only while the keys of a slot move to another master.
-func TestTheDocumentedRightsAreEnoughForACluster(t *testing.T) {
+func TestNew_DocumentedClusterACLSuffices(t *testing.T) {
 	t.Parallel()
 	servers, eye := redistest.StartCluster(t, 2)
-	addLocker(t, servers, true)
+	addACLUser(t, servers, true)
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{servers[0].Addr}, Username: "locker", Password: "p"})
 	defer cluster.Close()
-	c, err := redlock.New([]redis.UniversalClient{cluster}, unhurried)
-	wantErr(t, err, nil)
+	c, err := redlock.New([]redis.UniversalClient{cluster}, locktest.WithRedisTimeout)
+	locktest.WantErr(t, err, nil)
 	defer c.Close()
-	l := mustAcquire(t, c.Mutex("a", redlock.WithTTL(time.Minute))) // on the first server
+	l := locktest.AcquireBackground(t, c.Mutex("a", redlock.WithTTL(time.Minute))) // on the first server
 
 	slot, from, to := eye.ClusterKeySlot(t.Context(), "lock:a").Val(), servers[0].DB, servers[1]
 	host, port, _ := net.SplitHostPort(to.Addr)
-	wantErr(t, to.DB.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "IMPORTING", from.ClusterMyID(t.Context()).Val()).Err(), nil)
-	wantErr(t, from.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "MIGRATING", to.DB.ClusterMyID(t.Context()).Val()).Err(), nil)
+	locktest.WantErr(t, to.DB.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "IMPORTING", from.ClusterMyID(t.Context()).Val()).Err(), nil)
+	locktest.WantErr(t, from.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "MIGRATING", to.DB.ClusterMyID(t.Context()).Val()).Err(), nil)
 	move := []any{"MIGRATE", host, port, "", 0, 10_000, "KEYS"}
 	for _, key := range from.ClusterGetKeysInSlot(t.Context(), int(slot), 10).Val() {
 		move = append(move, key)
 	}
-	wantErr(t, from.Do(t.Context(), move...).Err(), nil)
-	wantErr(t, l.Extend(t.Context(), time.Minute), nil)
+	locktest.WantErr(t, from.Do(t.Context(), move...).Err(), nil)
+	locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
 }
 
-func TestNodesThatAreNoneAreRefused(t *testing.T) {
+func TestNew_InvalidNodes(t *testing.T) {
 	a := redis.NewClient(&redis.Options{Addr: "127.0.0.1:7001"})
 	b := redis.NewClient(&redis.Options{Addr: "127.0.0.1:7001", DB: 1})
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:7001"}})
@@ -344,14 +280,14 @@ func TestNodesThatAreNoneAreRefused(t *testing.T) {
 		if c != nil {
 			t.Errorf("%s: a client came with the error", tt.name)
 		}
-		wantErr(t, err, redlock.ErrInvalid)
+		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %q is not in %v", tt.name, tt.want, err)
 		}
 	}
 }
 
-func TestURLsThatAreNoneAreRefusedWithoutTheirPasswords(t *testing.T) {
+func TestOpen_InvalidURLsAreRedacted(t *testing.T) {
 	for _, tt := range []struct {
 		urls []string
 		want string
@@ -377,14 +313,14 @@ func TestURLsThatAreNoneAreRefusedWithoutTheirPasswords(t *testing.T) {
 		if c != nil {
 			t.Errorf("%q: a client came with the error", tt.urls)
 		}
-		wantErr(t, err, redlock.ErrInvalid)
+		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v, want %q and no password", tt.urls, err, tt.want)
 		}
 	}
 }
 
-func TestAnEvenNumberOfNodesIsWarnedOfOnce(t *testing.T) {
+func TestOpen_WarnsOnceOfEvenNodeCount(t *testing.T) {
 	for urls, want := range map[int]int{1: 0, 2: 1, 3: 0, 4: 1, 5: 0} {
 		var out bytes.Buffer
 		nodes := make([]string, urls)
@@ -413,9 +349,46 @@ func FuzzOpen(f *testing.F) {
 			_ = c.Close()
 			return
 		}
-		wantErr(t, err, redlock.ErrInvalid)
+		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if i, j := strings.Index(url, "//"), strings.Index(url, "@"); i >= 0 && j > i && strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("a password in %v", err)
 		}
 	})
+}
+
+// Two votes of one server are no majority: a lock that it alone has granted ends with that server.
+func TestOpen_AliasedServerVotesOnce(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2)
+	_, port, _ := net.SplitHostPort(servers[0].Addr)
+	urls := []string{"redis://" + servers[0].Addr, "redis://localhost:" + port, "redis://" + servers[1].Addr}
+	c := locktest.OpenURLs(t, urls, redlock.WithRestartGuard(false))
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
+
+	servers[1].Kill()
+	redistest.Eventually(t, "it is no quorum", func() bool { // the last answer of the dead one may be on its way
+		_, err := c.Mutex("x").TryAcquire(t.Context())
+		if err == nil {
+			t.Fatal("one server granted a lock that takes two")
+		}
+		return errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "are the same server")
+	})
+}
+
+// addLocker makes a user with the password p, who may do what docs/operations.md says that a client needs, on the servers; and what it says
+// that a cluster client needs too, if those are a cluster.
+func addACLUser(t *testing.T, servers []*redistest.Server, clustered bool) {
+	t.Helper()
+	page, err := os.ReadFile("../docs/operations.md")
+	locktest.WantErr(t, err, nil)
+	_, rights, _ := strings.Cut(string(page), "ACL SETUSER locker on >PASSWORD ")
+	rights, rest, _ := strings.Cut(rights, "\n")
+	if clustered {
+		_, more, _ := strings.Cut(rest, "A cluster client needs `")
+		more, _, _ = strings.Cut(more, "`")
+		rights += " " + more
+	}
+	for _, s := range servers {
+		s.ACL(t, "locker on >p "+rights)
+	}
 }

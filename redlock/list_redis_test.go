@@ -11,21 +11,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
-
-// newSingleMaster returns a client whose only master is db.
-func newSingleMaster(t *testing.T, db redis.UniversalClient, opts ...redlock.ClientOption) *redlock.Client {
-	t.Helper()
-	defaults := []redlock.ClientOption{unhurried, redlock.WithLogger(slog.New(slog.DiscardHandler))}
-	c, err := redlock.New([]redis.UniversalClient{db}, append(defaults, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
 
 func TestList_SharedDatabase(t *testing.T) {
 	t.Parallel()
@@ -36,9 +25,9 @@ func TestList_SharedDatabase(t *testing.T) {
 	}
 	var log redistest.Log
 	for _, prefix := range []string{"unlock", "lock", "l*", "l?ck", "[l]ock", `lo\ck`} {
-		c := openReal(t, servers, redlock.WithKeyPrefix(prefix), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		c := locktest.Open(t, servers, redlock.WithKeyPrefix(prefix), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		wantListed(t, c, "")
-		wantListed(t, c, "", holdAllKinds(t, openReal(t, servers, redlock.WithKeyPrefix(prefix)))...)
+		wantListed(t, c, "", holdAllKinds(t, locktest.Open(t, servers, redlock.WithKeyPrefix(prefix)))...)
 		_ = c.Close()
 	}
 	if strings.Contains(log.String(), "WRONGTYPE") {
@@ -64,7 +53,7 @@ func TestList_Cluster(t *testing.T) {
 	}
 	shards[1].Kill()
 	locks, err := newSingleMaster(t, db).List(t.Context(), "")
-	wantErr(t, err, redlock.ErrNoQuorum)
+	locktest.WantErr(t, err, redlock.ErrNoQuorum)
 	if len(locks) != 2 {
 		t.Errorf("got %q, want the locks of two shards", describeLocks(locks))
 	}
@@ -85,7 +74,7 @@ func TestList_NeedsScanPermission(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "locker on >p ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +@all -scan -keys -type -ping")
-	c := openURLs(t, []string{"redis://locker:p@" + s.Addr})
+	c := locktest.OpenURLs(t, []string{"redis://locker:p@" + s.Addr})
 	all := holdAllKinds(t, c)
 	if _, err := c.List(t.Context(), ""); err == nil || !strings.Contains(err.Error(), "+scan") {
 		t.Errorf("error %v, want it to name +scan", err)
@@ -104,8 +93,8 @@ func TestList_HungServerTimesOut(t *testing.T) {
 	t.Cleanup(func() { _ = db.Close() })
 	defer sentinel.Thaw()
 	for _, db := range []*redis.Client{master.DB, db} {
-		_, err := newSingleMaster(t, db, redlock.WithNodeTimeout(limit)).List(t.Context(), "")
-		wantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
+		_, err := newSingleMaster(t, db, redlock.WithNodeTimeout(locktest.NodeTimeout)).List(t.Context(), "")
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
 	}
 }
 
@@ -113,7 +102,7 @@ func TestList_CloseInterruptsScan(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	servers[0].Freeze()
-	c := openReal(t, servers, redlock.WithTTL(24*time.Hour), redlock.WithNodeTimeout(time.Hour))
+	c := locktest.Open(t, servers, redlock.WithTTL(24*time.Hour), redlock.WithNodeTimeout(time.Hour))
 	done := make(chan error, 1)
 	go func() {
 		_, err := c.List(t.Context(), "")
@@ -121,5 +110,17 @@ func TestList_CloseInterruptsScan(t *testing.T) {
 	}()
 	redistest.Eventually(t, "the scan has begun", func() bool { return servers[1].Calls("scan") > 0 })
 	_ = c.Close()
-	wantErr(t, <-done, redlock.ErrClosed)
+	locktest.WantErr(t, <-done, redlock.ErrClosed)
+}
+
+// newSingleMaster returns a client whose only master is db.
+func newSingleMaster(t *testing.T, db redis.UniversalClient, opts ...redlock.ClientOption) *redlock.Client {
+	t.Helper()
+	defaults := []redlock.ClientOption{locktest.WithRedisTimeout, redlock.WithLogger(slog.New(slog.DiscardHandler))}
+	c, err := redlock.New([]redis.UniversalClient{db}, append(defaults, opts...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
 }

@@ -1,0 +1,49 @@
+package locktest
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/redquorum/locks/redlock"
+)
+
+// A Factory returns a handle on a fixed lock.
+type Factory = func(c *redlock.Client, opts ...redlock.Option) redlock.Locker
+
+// kinds are all primitives whose leases exclude each other, on one name.
+var ExclusiveKinds = map[string]Factory{
+	"mutex": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Mutex("a", o...) },
+	"fair": func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
+		return c.Mutex("a", append(o, redlock.WithFair(true))...)
+	},
+	"group": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Group([]string{"a", "b"}, o...) },
+	"fair group": func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
+		return c.Group([]string{"a", "b"}, append(o, redlock.WithFair(true))...)
+	},
+	"one permit": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Semaphore("a", 1, o...) },
+	"writer":     func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Writer() },
+}
+
+var FairKinds = []string{"fair", "fair group", "one permit", "writer"}
+
+// rivals are pairs of locks that exclude each other.
+func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
+	pairs := map[string][2]Factory{}
+	for kind, newLock := range ExclusiveKinds {
+		pairs[kind] = [2]Factory{newLock, newLock}
+	}
+	reader := func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Reader() }
+	pairs["reader before a writer"] = [2]Factory{reader, ExclusiveKinds["writer"]}
+	pairs["writer before a reader"] = [2]Factory{ExclusiveKinds["writer"], reader}
+	return pairs
+}
+
+func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
+	t.Helper()
+	for _, kind := range []string{"mutex", "fair", "group", "fair group", "one permit", "writer"} {
+		t.Run(kind+strconv.Itoa(n), func(t *testing.T) {
+			t.Parallel()
+			Run(t, n, func(t *testing.T, cl *Cluster) { f(t, cl, ExclusiveKinds[kind]) })
+		})
+	}
+}

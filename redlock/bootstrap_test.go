@@ -1,0 +1,205 @@
+package redlock_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+func TestBootstrap_ConcurrentClients(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		for name, far := range map[string]time.Duration{"near": 0, "each at another distance": locktest.NodeTimeout / 10} {
+			t.Run(fmt.Sprint(n, " nodes, ", name), func(t *testing.T) {
+				locktest.RunWithDefaultMaxTTL(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					for _, m := range cl.Nodes {
+						m.Wipe()
+					}
+					var wg sync.WaitGroup
+					for i := range 40 {
+						c := cl.Client()
+						for _, link := range c.Links {
+							d := rand.N(far + 1)
+							link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
+						}
+						wg.Go(func() {
+							time.Sleep(time.Duration(i) * time.Millisecond)
+							l, err := c.Mutex(fmt.Sprint(i)).TryAcquire(t.Context())
+							if err != nil {
+								t.Errorf("client %d: %v", i, err)
+								return
+							}
+							locktest.Release(t, l)
+						})
+					}
+					wg.Wait()
+				})
+			})
+		}
+	}
+}
+
+// Of the three masters only the first is told to vote. Then it is no new one, and could end the others' chance to be found new.
+func TestBootstrap_RetriesResolution(t *testing.T) {
+	for how, lose := range map[string]func(*node.Op) locktest.Fault{"it is lost": locktest.Disconnect, "the answer is lost": locktest.DropReply} {
+		t.Run(how, func(t *testing.T) {
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client()
+				for i, n := range cl.Nodes {
+					n.Wipe()
+					left := i
+					c.Links[i].Inject(locktest.OnlyResolutions(func(op *node.Op) locktest.Fault {
+						if left == 0 {
+							return locktest.Fault{}
+						}
+						left--
+						return lose(op)
+					}))
+				}
+				if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) }); d > time.Second {
+					t.Errorf("it took %v", d)
+				}
+			})
+		})
+	}
+}
+
+// A client finds that the masters are new. Before it has told all of them, a client meets them whose clock is behind.
+func TestBootstrap_SkewedClients(t *testing.T) {
+	for _, age := range []time.Duration{0, time.Minute} {
+		t.Run(fmt.Sprint("the masters have run for ", age), func(t *testing.T) {
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				for _, n := range cl.Nodes {
+					locktest.DataLosses["restarted empty"](n)
+				}
+				time.Sleep(age)
+				ahead, behind := cl.ClientWithClock(locktest.SkewedClock(time.Hour)), cl.Client()
+				for _, l := range ahead.Links[1:] {
+					l.Inject(locktest.OnlyResolutions(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: 20 * ms} }))
+				}
+				d := locktest.Elapsed(func() {
+					var wg sync.WaitGroup
+					wg.Go(func() { locktest.Release(t, locktest.Acquire(t, ahead.Mutex("a"))) })
+					time.Sleep(10 * ms)
+					locktest.Release(t, locktest.Acquire(t, behind.Mutex("b")))
+					wg.Wait()
+				})
+				if d > time.Second {
+					t.Errorf("it took %v", d)
+				}
+			})
+		})
+	}
+}
+
+// The first client of new masters dies at once. Its clock was ahead, and the next one's must not have to catch up.
+func TestBootstrap_FinishedByLaggingClient(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Wipe()
+		}
+		ahead := cl.ClientWithClock(locktest.SkewedClock(time.Hour))
+		for _, l := range ahead.Links {
+			l.Inject(locktest.OnlyResolutions(locktest.Disconnect))
+		}
+		_, err := ahead.Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		_ = ahead.Close()
+		next := cl.Client()
+		for _, l := range next.Links {
+			l.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: ms} })
+		}
+		if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, next.Mutex("a"))) }); d > 5*time.Second {
+			t.Errorf("it took %v", d)
+		}
+	})
+}
+
+// A node that is not there may be one that knows of leases.
+func TestBootstrap_WaitsForAllNodes(t *testing.T) {
+	for name, comes := range map[string]bool{"the last one comes": true, "it does not": false} {
+		t.Run(name, func(t *testing.T) {
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				for _, n := range cl.Nodes {
+					n.Wipe()
+				}
+				cl.Nodes[2].Stop()
+				c := cl.Client()
+				_, err := c.Mutex("a").TryAcquire(t.Context())
+				locktest.WantErr(t, err, redlock.ErrNoQuorum)
+				if !strings.Contains(err.Error(), "it is new or lost its data") {
+					t.Errorf("%v does not say why", err)
+				}
+				if comes {
+					cl.Nodes[2].Start()
+					if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) }); d > time.Second {
+						t.Errorf("it took %v", d)
+					}
+					return
+				}
+				if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) }); d < time.Minute || d > time.Minute+10*time.Second {
+					t.Errorf("it took %v", d)
+				}
+			})
+		})
+	}
+}
+
+// A client looks at new nodes. Before it hears of the last one, another client lets them in and takes a lease, and the last one
+// forgets that. Together that looks like three new nodes.
+func TestBootstrap_RequiresTwoChecks(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Wipe()
+		}
+		slow, quick := cl.Client(), cl.Client()
+		slow.Links[2].Inject(locktest.Only(node.Check, func(*node.Op) locktest.Fault { return locktest.Fault{Delay: locktest.NodeTimeout / 2} }))
+		time.AfterFunc(locktest.NodeTimeout/4, func() {
+			locktest.Release(t, locktest.Acquire(t, quick.Mutex("b")))
+			quick.Links[1].Inject(locktest.Disconnect)
+			locktest.Acquire(t, quick.Mutex("a"))
+			cl.Nodes[2].Wipe()
+		})
+		_, err := slow.Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+	})
+}
+
+// A node was replaced by a new one, and the others remember but can't lock: to meet them again would help nobody.
+func TestBootstrap_NotRepeatedAmongFailingNodes(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[2].Wipe()
+		c := cl.Client()
+		for _, l := range c.Links[:2] {
+			l.Inject(locktest.Only(node.Acquire, locktest.Reply(node.Failed(locktest.ErrReplyLost, false))))
+		}
+		_, err := c.Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		if n := len(c.Sent(node.Acquire)); n != 2 {
+			t.Errorf("%d attempts", n)
+		}
+	})
+}
+
+// Somebody who has a lease has met the nodes, and they are not new.
+func TestBootstrap_NotRepeatedAfterTotalDataLoss(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute)))
+		for _, n := range cl.Nodes {
+			n.Wipe()
+		}
+		_, err := c.Mutex("b").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		locktest.Acquire(t, cl.Client().Mutex("a"))
+		if l.Validity() > 0 {
+			t.Error("granted twice")
+		}
+	})
+}

@@ -1,0 +1,468 @@
+package redlock_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// A minority fails while callers are busy, and locks are held on it: all goes on, and nothing is left (I5, I6). What it
+// costs, make bench tells.
+func TestFailure_TwoOfFiveMastersUnderLoad(t *testing.T) {
+	t.Parallel()
+	for name, start := range failures {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers, fail, heal := start(t)
+			c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
+			locktest.WarmUp(t, c, servers)
+			var before, after sync.WaitGroup // a caller's first pairs, and all
+			failed := make(chan struct{})
+			for i := range 8 {
+				m := c.Mutex(fmt.Sprint("load", i))
+				before.Add(1)
+				after.Go(func() {
+					for range 50 {
+						locktest.ReleaseBackground(t, locktest.AcquireBackground(t, m))
+					}
+					held := locktest.AcquireBackground(t, m)
+					before.Done()
+					<-failed
+					locktest.ReleaseBackground(t, held)
+					for range 50 {
+						locktest.ReleaseBackground(t, locktest.AcquireBackground(t, m))
+					}
+				})
+			}
+			before.Wait()
+			fail(servers[0])
+			fail(servers[4])
+			close(failed)
+			after.Wait()
+			heal(servers[0])
+			heal(servers[4])
+			locktest.AwaitNoLocks(t, servers)
+		})
+	}
+}
+
+func TestFailure_HungMajorityIsOutage(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
+	locktest.WarmUp(t, c, servers)
+	servers[0].Freeze()
+	servers[1].Freeze()
+	defer servers[0].Thaw()
+	defer servers[1].Thaw()
+	_, err := c.Mutex("x").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
+	redistest.Eventually(t, "the vote of the live node is withdrawn", func() bool { return len(servers[2].Keys("lock:x")) == 0 })
+}
+
+// Answers that no retry can mend are told at once, not after the whole wait, and are not taken for contention.
+func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name string
+		code string
+		make func(t *testing.T) ([]string, []*redistest.Server)
+	}{
+		{"no password", "NOAUTH", func(t *testing.T) ([]string, []*redistest.Server) {
+			servers := redistest.Start(t, 3, "--requirepass", "secret")
+			return redistest.URLs(servers), nil
+		}},
+		{"wrong password", "WRONGPASS", func(t *testing.T) ([]string, []*redistest.Server) {
+			servers := redistest.Start(t, 3, "--requirepass", "secret")
+			var urls []string
+			for _, s := range servers {
+				urls = append(urls, "redis://:hunter2@"+s.Addr)
+			}
+			return urls, nil
+		}},
+		{"no such database", "DB index is out of range", func(t *testing.T) ([]string, []*redistest.Server) {
+			servers := redistest.Start(t, 3)
+			var urls []string
+			for _, s := range servers {
+				urls = append(urls, "redis://"+s.Addr+"/99")
+			}
+			return urls, servers
+		}},
+		{"no right to run scripts", "NOPERM", func(t *testing.T) ([]string, []*redistest.Server) {
+			servers := redistest.Start(t, 3)
+			var urls []string
+			for _, s := range servers {
+				s.DB.Do(t.Context(), "ACL", "SETUSER", "poor", "on", ">p", "~*", "+@all", "-@scripting")
+				urls = append(urls, "redis://poor:p@"+s.Addr)
+			}
+			return urls, servers
+		}},
+		{"a key of another type", "WRONGTYPE", func(t *testing.T) ([]string, []*redistest.Server) {
+			servers := redistest.Start(t, 3)
+			for _, s := range servers[:2] {
+				s.DB.LPush(t.Context(), "lock:x", "1")
+			}
+			return redistest.URLs(servers), servers[2:]
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			urls, seen := tt.make(t)
+			c := locktest.OpenURLs(t, urls)
+			_, err := c.Mutex("x", redlock.WithWait(time.Minute)).Acquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, redlock.ErrWaitExpired, context.DeadlineExceeded)
+			var fromRedis redis.Error
+			if !errors.As(err, &fromRedis) || !strings.Contains(err.Error(), tt.code) {
+				t.Errorf("the nodes' answer %s is not in %v", tt.code, err)
+			}
+			if strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("a password in %v", err)
+			}
+			for _, s := range seen {
+				locktest.AwaitNoLeaks(t, []*redistest.Server{s})
+			}
+		})
+	}
+}
+
+func TestFailure_PermanentOnMinorityIsTolerated(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	servers[0].DB.LPush(t.Context(), "lock:x", "1")
+	servers[1].DB.Do(t.Context(), "CONFIG", "SET", "requirepass", "")
+	c := locktest.Open(t, servers)
+	l := locktest.AcquireBackground(t, c.Mutex("x"))
+	if err := l.Extend(t.Context(), 5*time.Second); err != nil {
+		t.Error(err)
+	}
+	locktest.ReleaseBackground(t, l)
+	if n := servers[0].DB.LLen(t.Context(), "lock:x").Val(); n != 1 {
+		t.Errorf("the foreign key was touched")
+	}
+}
+
+// Without memory nothing new is locked, but what is held goes on, and ends as it should.
+func TestFailure_LeasesSurviveOutOfMemory(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
+	locktest.WarmUp(t, c, servers)
+	lockers := map[string]redlock.Locker{
+		"mutex": c.Mutex("mutex"), "group": c.Group([]string{"g1", "g2"}), "semaphore": c.Semaphore("semaphore", 3),
+		"reader": c.RWMutex("read").Reader(), "writer": c.RWMutex("write").Writer(),
+		"minimum hold": c.Mutex("minimum", redlock.WithMinHold(30*time.Second)),
+	}
+	leases := map[string]*redlock.Lease{}
+	for name, l := range lockers {
+		leases[name] = locktest.AcquireBackground(t, l)
+	}
+	for _, s := range servers {
+		s.DB.ConfigSet(t.Context(), "maxmemory", "1")
+	}
+	_, err := c.Mutex("new").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNoQuorum)
+	for name, l := range leases {
+		for _, ttl := range []time.Duration{time.Minute, 50 * time.Second} { // more than is left, and less
+			if err := l.Extend(t.Context(), ttl); err != nil {
+				t.Errorf("%s: extended by %v: %v", name, ttl, err)
+			}
+		}
+		if err := l.Release(t.Context()); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Servers that say "not now" are an outage. It ends without anybody doing anything, and leaves nothing behind.
+func TestFailure_RecoversFromTransientErrors(t *testing.T) {
+	t.Parallel()
+	config := func(s *redistest.Server, key, value string) { s.DB.ConfigSet(context.Background(), key, value) }
+	for _, tt := range []struct {
+		code        string
+		begin, pass func(s *redistest.Server)
+	}{
+		{"OOM", func(s *redistest.Server) { config(s, "maxmemory", "1") }, func(s *redistest.Server) { config(s, "maxmemory", "0") }},
+		{
+			"READONLY", func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "127.0.0.1", "1") },
+			func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "NO", "ONE") },
+		},
+		{"MISCONF", func(s *redistest.Server) {
+			config(s, "dir", "/proc")
+			config(s, "save", "3600 1")
+			s.DB.BgSave(context.Background())
+			for !strings.Contains(s.DB.Info(context.Background(), "persistence").Val(), "rdb_last_bgsave_status:err") {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}, func(s *redistest.Server) { config(s, "save", "") }},
+		{"BUSY", func(s *redistest.Server) {
+			config(s, "lua-time-limit", "1")
+			go s.DB.Eval(context.Background(), "while true do end", nil)
+			for !redis.HasErrorPrefix(s.DB.Get(context.Background(), "x").Err(), "BUSY") {
+				time.Sleep(5 * time.Millisecond)
+			}
+		}, func(s *redistest.Server) { s.DB.ScriptKill(context.Background()) }},
+	} {
+		t.Run(tt.code, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 3, "--enable-protected-configs yes")
+			c := locktest.Open(t, servers, redlock.WithRestartGuard(false)) // who was a replica may have forgotten
+			locktest.WarmUp(t, c, servers)
+			held := locktest.AcquireBackground(t, c.Mutex("held", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)))
+			for _, s := range servers[:2] {
+				tt.begin(s)
+			}
+			_, err := c.Mutex("x").TryAcquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			if !strings.Contains(err.Error(), tt.code) {
+				t.Errorf("the servers' answer is not in %v", err)
+			}
+			time.Sleep(300 * time.Millisecond) // extensions fail
+			extended := held.Until()
+			for _, s := range servers[:2] {
+				tt.pass(s)
+			}
+			locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
+			redistest.Eventually(t, "the lease is extended again", func() bool { return held.Until().After(extended) })
+			if err := held.Verify(t.Context()); err != nil {
+				t.Errorf("one passing fault ended the lease: %v", err)
+			}
+			locktest.ReleaseBackground(t, held)
+			locktest.AwaitNoLocks(t, servers)
+		})
+	}
+}
+
+// Whatever error a server answers with, it is told by name, nothing panics, and no error is a grant.
+func TestFailure_ReportsEveryServerError(t *testing.T) {
+	t.Parallel()
+	var clients sync.WaitGroup
+	for _, reply := range []string{
+		"-LOADING Redis is loading the dataset in memory", "-NOSCRIPT No matching script. Please use EVAL.", "-ERR unknown command",
+		"-MOVED 1 127.0.0.1:1", "-CLUSTERDOWN The cluster is down", "-ERR max number of clients reached", "+OK", ":0", "$-1", "*0", "*1\r\n:0", "%1\r\n+a\r\n:1",
+	} {
+		c := locktest.OpenURLs(t, []string{"redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply)})
+		clients.Go(func() {
+			defer c.Close() // takes a while, as what it withdraws is never answered
+			_, err := c.Mutex("x").TryAcquire(t.Context())
+			if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrNotAcquired) {
+				t.Errorf("reply %q: %v", reply, err)
+			}
+			if text, isError := strings.CutPrefix(reply, "-"); isError && !strings.Contains(err.Error(), strings.Fields(text)[0]) {
+				t.Errorf("reply %q is not told in %v", reply, err)
+			}
+		})
+	}
+	clients.Wait()
+}
+
+func TestFailure_NamesUnreachableHosts(t *testing.T) {
+	for host, cause := range map[string]error{"127.0.0.1:" + redistest.FreePort(t): syscall.ECONNREFUSED, "no-such-host.invalid": nil} {
+		c := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host})
+		_, err := c.Mutex("x").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
+		if cause != nil {
+			locktest.WantErr(t, err, cause)
+		}
+		if !strings.Contains(err.Error(), host) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%v does not name %s, or names a password", err, host)
+		}
+	}
+}
+
+func TestFailure_WrongPasswordLeaksNoConnection(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	s.DB.ConfigSet(t.Context(), "requirepass", "secret")
+	s.DB.Do(t.Context(), "AUTH", "secret")
+	c := locktest.OpenURLs(t, []string{"redis://:wrong@" + s.Addr})
+	for range 30 {
+		_, err := c.Mutex("x").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		time.Sleep(30 * time.Millisecond)
+	}
+	eye := redis.NewClient(&redis.Options{Addr: s.Addr, Password: "secret"})
+	defer eye.Close()
+	redistest.Eventually(t, "few connections are open", func() bool { return strings.Count(eye.ClientList(t.Context()).Val(), "\n") <= 5 })
+}
+
+// What becomes of a master the client's own log tells, and not go-redis on stderr. This test is not parallel: the logger hears
+// all clients.
+func TestFailure_NotLoggedByGoRedis(t *testing.T) {
+	servers := redistest.Start(t, 3)
+	var said goRedisLogger
+	redis.SetLogger(&said)
+	defer logging.Enable()
+	var log locktest.Log
+	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute), redlock.WithRestartGuard(false), log.Option())
+	locktest.WarmUp(t, c, servers)
+	l := locktest.AcquireOnAll(t, c.Mutex("x"), servers)
+	for _, s := range servers[:2] {
+		s.Kill()
+	}
+	redistest.Eventually(t, "the log tells of the outage", func() bool {
+		_, err := c.Mutex("y").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		return strings.Contains(log.String(), "no quorum: nothing can be locked")
+	})
+	_ = l.Release(t.Context())
+	for _, s := range servers[:2] {
+		s.Restart()
+		s.WaitUp()
+	}
+	redistest.Eventually(t, "the log tells of its end", func() bool {
+		_, _ = c.Mutex("y").TryAcquire(t.Context())
+		return strings.Contains(log.String(), "there is a quorum again")
+	})
+	if said.String() != "" {
+		t.Errorf("go-redis says %q", said.String())
+	}
+}
+
+// harm is done to a master, or mended.
+type serverAction = func(s *redistest.Server)
+
+// failures start five masters, and say how one of them fails and how it comes back.
+var failures = map[string]func(t *testing.T) (servers []*redistest.Server, fail, heal serverAction){
+	"frozen": func(t *testing.T) ([]*redistest.Server, serverAction, serverAction) {
+		t.Helper()
+		return redistest.Start(t, 5), (*redistest.Server).Freeze, (*redistest.Server).Thaw
+	},
+	"killed": func(t *testing.T) ([]*redistest.Server, serverAction, serverAction) {
+		t.Helper()
+		return redistest.Start(t, 5), (*redistest.Server).Kill, func(s *redistest.Server) { s.Restart(); s.WaitUp() }
+	},
+	"cut off": serversInNamespace,
+}
+
+var namespaces atomic.Int32
+
+// serversInNamespace starts five masters in a network namespace of their own, in which packets can be dropped.
+func serversInNamespace(t *testing.T) (servers []*redistest.Server, cut, heal serverAction) {
+	t.Helper()
+	redistest.Require(t)
+	redistest.Tool(t, "ip")
+	redistest.Tool(t, "iptables")
+	if os.Geteuid() != 0 {
+		t.Skip("run as root to test lost packets in a network namespace")
+	}
+	// A namespace goes on existing for a while after its end: every one has names of its own.
+	nth := int(namespaces.Add(1))
+	ns, veth := fmt.Sprintf("redlock%d-%d", os.Getpid(), nth), fmt.Sprintf("rl%d-%d", os.Getpid()%100000, nth)
+	subnet := fmt.Sprintf("10.213.%d.", (os.Getpid()*5+nth)%250)
+	run := func(command string) {
+		t.Helper()
+		args := strings.Fields(command)
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v %s", command, err, out)
+		}
+	}
+	run("ip netns add " + ns)
+	t.Cleanup(func() { run("ip netns del " + ns) })
+	run("ip link add " + veth + "a type veth peer name " + veth + "b netns " + ns)
+	run("ip addr add " + subnet + "1/24 dev " + veth + "a")
+	run("ip link set " + veth + "a up")
+	inside := "ip netns exec " + ns + " "
+	run(inside + "ip addr add " + subnet + "2/24 dev " + veth + "b")
+	run(inside + "ip link set " + veth + "b up")
+	for range 5 {
+		addr := subnet + "2:" + redistest.FreePort(t)
+		servers = append(servers, redistest.StartAt(t, addr, strings.Fields(inside), "--protected-mode", "no"))
+	}
+	for _, s := range servers {
+		s.WaitUp()
+	}
+	rule := func(verb string) serverAction {
+		return func(s *redistest.Server) {
+			_, port, _ := net.SplitHostPort(s.Addr)
+			run(inside + "iptables " + verb + " INPUT -p tcp --dport " + port + " -j DROP")
+			run(inside + "iptables " + verb + " OUTPUT -p tcp --sport " + port + " -j DROP")
+		}
+	}
+	return servers, rule("-A"), rule("-D")
+}
+
+// fakeServer answers handshakes like an old Redis and every script with reply.
+func fakeServer(t *testing.T, reply string) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go serveFake(conn, reply)
+		}
+	}()
+	return l.Addr().String()
+}
+
+func serveFake(conn net.Conn, reply string) {
+	defer conn.Close()
+	r := bufio.NewReader(conn)
+	for {
+		name, err := readCommand(r)
+		if err != nil {
+			return
+		}
+		answer := "-ERR unknown command"
+		switch strings.ToLower(name) {
+		case "ping":
+			answer = "+PONG"
+		case "eval", "evalsha":
+			answer = reply
+		}
+		if _, err := io.WriteString(conn, answer+"\r\n"); err != nil {
+			return
+		}
+	}
+}
+
+// readCommand reads a command in RESP and returns its name.
+func readCommand(r *bufio.Reader) (name string, err error) {
+	number := func() int {
+		line, readErr := r.ReadString('\n')
+		err = errors.Join(err, readErr)
+		n, _ := strconv.Atoi(strings.Trim(line, "*$\r\n"))
+		return n
+	}
+	for i := range number() {
+		word := make([]byte, number()+2)
+		if _, readErr := io.ReadFull(r, word); readErr != nil {
+			return "", readErr
+		}
+		if i == 0 {
+			name = strings.TrimSpace(string(word))
+		}
+	}
+	return name, err
+}
+
+// spy is a logger of go-redis, which has one for the whole process.
+type goRedisLogger struct{ locktest.Log }
+
+func (s *goRedisLogger) Printf(_ context.Context, format string, args ...any) {
+	_, _ = fmt.Fprintf(&s.Log, format+"\n", args...)
+}

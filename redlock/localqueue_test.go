@@ -1,0 +1,240 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Callers of one client wait for one unfair name together; but none is bound by what another asked for.
+func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
+	patient := redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour, MaxDelay: time.Hour})
+	lead := func(t *testing.T, cl *locktest.Cluster, o ...redlock.Option) (c *locktest.Client, wg *sync.WaitGroup) {
+		t.Helper()
+		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Hour)))
+		c, wg = cl.Client(), &sync.WaitGroup{}
+		ctx, cancel := context.WithCancel(t.Context())
+		wg.Go(func() {
+			if l, err := c.Mutex("a", o...).Acquire(ctx); err == nil {
+				locktest.Release(t, l)
+			}
+		})
+		t.Cleanup(cancel)
+		time.Sleep(50 * ms)
+		return c, wg
+	}
+	for name, o := range map[string]redlock.Option{"control": redlock.WithFair(false), "delay": patient} {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Options = locktest.Unguarded
+				c, _ := lead(t, cl, o)
+				done := make(chan bool)
+				go func() { defer close(done); locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) }()
+				time.Sleep(500 * ms)
+				d := locktest.Elapsed(func() {
+					for _, n := range cl.Nodes {
+						n.Wipe() // free, and nobody is told
+					}
+					<-done
+				})
+				if d > 650*ms { // the second in line waits twice as long
+					t.Errorf("with a delay of at most 300 ms it tried after %v", d)
+				}
+			})
+		})
+	}
+	t.Run("attempts", func(t *testing.T) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c, _ := lead(t, cl)
+			for n, most := range map[int]time.Duration{1: 0, 3: 700 * ms} {
+				d := locktest.Elapsed(func() {
+					_, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: n})).Acquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrAttemptsExhausted)
+				})
+				if d > most {
+					t.Errorf("%d attempts took %v", n, d)
+				}
+			}
+		})
+	})
+	t.Run("wait", func(t *testing.T) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c, _ := lead(t, cl)
+			locktest.WantElapsed(t, 777*ms, func() {
+				_, err := c.Mutex("a", redlock.WithWait(777*ms)).Acquire(t.Context())
+				locktest.WantErr(t, err, redlock.ErrWaitExpired)
+				locktest.WantErr(t, err, redlock.ErrNotAcquired)
+			})
+		})
+	})
+	t.Run("a comma is no group", func(t *testing.T) {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.Acquire(t, cl.Client().Mutex("a,b", redlock.WithTTL(time.Hour)))
+			c := cl.Client()
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { _, _ = c.Mutex("a,b").Acquire(ctx) })
+			time.Sleep(50 * ms)
+			locktest.WantElapsed(t, 0, func() { locktest.Release(t, locktest.Acquire(t, c.Group([]string{"a", "b"}))) })
+			cancel()
+			wg.Wait()
+		})
+	})
+}
+
+// One client, all kinds of callers on one name: none holds up another, and the fair ones keep their order.
+func TestLocalQueue_ServesMixedCallers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		chk, c := locktest.NewChecker(t, 0), cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		var wg sync.WaitGroup
+		for i := range 90 {
+			lk, id := redlock.Locker(c.Mutex("a")), 1000
+			switch i % 3 {
+			case 0:
+				lk, id = c.Mutex("a", redlock.WithFair(true)), i
+			case 1:
+				lk = c.Group([]string{"b", "a"})
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			if i%4 == 3 {
+				ctx, cancel = context.WithTimeout(t.Context(), time.Duration(300+5*i)*ms)
+			}
+			wg.Go(func() { defer cancel(); chk.Use(ctx, lk, id, 0, 5*ms) })
+			time.Sleep(2 * ms)
+		}
+		time.Sleep(200 * ms)
+		start := time.Now()
+		locktest.Release(t, l)
+		wg.Wait()
+		last := -1
+		for _, g := range chk.Grants {
+			if g.ID < 1000 && g.ID < last {
+				t.Errorf("%d after %d", g.ID, last)
+			}
+			if g.ID < 1000 {
+				last = g.ID
+			}
+		}
+		if d, g := time.Since(start), chk.MaxGap(5*ms); d > 2*time.Second || g > 300*ms {
+			t.Errorf("took %v, free for %v with waiters", d, g)
+		}
+		cl.WantNoLeaks(11 * time.Second)
+	})
+}
+
+// A caller that found no quorum waits for an hour before it tries again. Who comes when all is well does not wait for it.
+func TestLocalQueue_BackoffDoesNotBlockOthers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour, Jitter: time.Minute}))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		c.Inject(locktest.Only(node.Acquire, locktest.Reply(node.Failed(locktest.ErrReplyLost, false))))
+		go func() { _, _ = c.Mutex("a").Acquire(ctx) }()
+		time.Sleep(time.Minute)
+		c.Inject(nil)
+		locktest.WantElapsed(t, 0, func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) })
+	})
+}
+
+// The time of a round is a part of the TTL. With a short one, no node answers in time.
+func TestLocalQueue_ShortTTLDoesNotBlockOthers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(20 * ms)
+		}
+		c := cl.ShortTTLClient()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go func() { _, _ = c.Mutex("a", redlock.WithTTL(30*ms)).Acquire(ctx) }()
+		time.Sleep(ms)
+		if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, c.Mutex("a"))) }); d > time.Second {
+			t.Errorf("waited %v", d)
+		}
+	})
+}
+
+func TestLocalQueue_SimilarGroupsAreIndependent(t *testing.T) {
+	for _, names := range [][]string{{`"a""b,c"`}, {`["a" "b,c"]`}, {"a,b,c"}, {"ab,c"}, {"a,b", "c"}} {
+		t.Run(fmt.Sprintf("%q", names), func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				locktest.Hold(t, cl)
+				c := cl.Client()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				go func() { _, _ = c.Group([]string{"a", "b,c"}).Acquire(ctx) }()
+				time.Sleep(ms)
+				locktest.WantElapsed(t, 0, func() { locktest.Release(t, locktest.Acquire(t, c.Group(names))) })
+			})
+		})
+	}
+}
+
+// I7: the second gives up first, and has never had its turn.
+func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Freeze()
+		}
+		for _, err := range acquireWithTimeouts(t, cl.Client(), 80*ms, 60*ms) {
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		}
+	})
+}
+
+// I7: the first has the lock. The second has asked, and the third has not, when they give up.
+func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Delay(20 * ms)
+		}
+		errs := acquireWithTimeouts(t, cl.Client(), time.Second, 30*ms, 30*ms)
+		locktest.WantErr(t, errs[0], nil)
+		for _, err := range errs[1:] {
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+		}
+	})
+}
+
+// Each gets its turn just before its own time is up, too late for an answer.
+func TestLocalQueue_TimeoutNamesHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithTTL(time.Hour)))
+		for _, n := range cl.Nodes {
+			n.Delay(5 * ms)
+		}
+		timeouts := make([]time.Duration, 60)
+		for i := range timeouts {
+			timeouts[i] = time.Second
+		}
+		for i, err := range acquireWithTimeouts(t, cl.Client(), timeouts...) {
+			if !strings.Contains(err.Error(), "held by web-3") {
+				t.Errorf("caller %d: %v", i, err)
+			}
+		}
+	})
+}
+
+// giveUp lets callers of c wait for "a" for as long as they are patient. They come a millisecond apart.
+func acquireWithTimeouts(t *testing.T, c *locktest.Client, timeouts ...time.Duration) (errs []error) {
+	t.Helper()
+	errs = make([]error, len(timeouts))
+	var wg sync.WaitGroup
+	for i, d := range timeouts {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			defer cancel()
+			_, errs[i] = c.Mutex("a").Acquire(ctx)
+		})
+		time.Sleep(ms)
+	}
+	wg.Wait()
+	return errs
+}

@@ -1,0 +1,230 @@
+package redlock_test
+
+import (
+	"context"
+	"log/slog"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// A caller without a deadline waits through an outage. Who looks at the log finds out why: once, with each master's answer;
+// and that it is over.
+func TestLog_ReportsOutageAndRecovery(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option(), redlock.WithRestartGuard(false))
+		for _, n := range cl.Nodes {
+			n.Stop()
+		}
+		time.AfterFunc(time.Hour, func() {
+			locktest.WantLines(t, log.Since(0),
+				`level=WARN msg="redlock: a master gives no usable answer" node=n1 error="connection refused" failures=1`,
+				`level=WARN msg="redlock: a master gives no usable answer" node=n2 error="connection refused" failures=1`,
+				`level=ERROR msg="redlock: no quorum: nothing can be locked until more masters vote" answers.n1="connection refused" answers.n2="connection refused"`,
+				`level=WARN msg="redlock: a master gives no usable answer" node=n3 error="connection refused" failures=1`,
+				`level=WARN msg="redlock: a master gives no usable answer" node=n1 error="connection refused" failures=10`,
+				`level=WARN msg="redlock: a master gives no usable answer" node=n2 error="connection refused" failures=10`,
+				`level=WARN msg="redlock: a master gives no usable answer" node=n3 error="connection refused" failures=10`,
+			)
+			for _, n := range cl.Nodes {
+				n.Start()
+			}
+		})
+		locktest.WantErr(t, redlock.Do(context.Background(), c.Mutex("a"), locktest.Noop), nil)
+		over := log.Since(7)
+		if len(over) != 4 {
+			t.Fatalf("%q", over)
+		}
+		for i, want := range []string{"a master votes again", "a master votes again", "there is a quorum again", "a master votes again"} {
+			if !strings.HasPrefix(over[i], "level=INFO") || !strings.Contains(over[i], want) {
+				t.Errorf("%q, want %q", over[i], want)
+			}
+		}
+	})
+}
+
+// A program that says nothing of a logger finds out all the same, by the logger that it uses by then.
+func TestLog_UsesDefaultLogger(t *testing.T) {
+	before := slog.Default()
+	defer slog.SetDefault(before)
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(redlock.WithLogger(nil))
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithMaxHold(time.Second)))
+		<-l.Context().Done()
+		if got := strings.Join(log.Since(0), "\n"); !strings.Contains(got, "redlock: lease lost") {
+			t.Errorf("logged %q", got)
+		}
+	})
+}
+
+// Masters that have restarted answer, but do not vote yet. If they are too many, nothing can be locked either.
+func TestLog_ReportsQuarantinedMajority(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option(), redlock.WithMaxTTL(time.Minute))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		for _, n := range cl.Nodes[:2] {
+			n.Wipe()
+		}
+		_, err := c.Mutex("a", redlock.WithWait(8*time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		got := strings.Join(log.Since(0), "\n")
+		if !regexp.MustCompile(`level=ERROR msg="redlock: no quorum: [^"]+" answers.n1="does not vote for another 5[0-9.]+s: .*answers.n2="does not vote`).MatchString(got) {
+			t.Errorf("logged %s", got)
+		}
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		if news := strings.Join(log.Since(0), "\n"); !strings.Contains(news, "there is a quorum again") || strings.Count(news, "votes again") != 2 {
+			t.Errorf("logged %s", news)
+		}
+	})
+}
+
+// Two masters restart, and the only caller extends a lease. They answer, but nobody can get a lock yet.
+func TestLog_OutageEndsWhenMastersVote(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		var rec locktest.Recorder
+		c := cl.Client(log.Option(), redlock.WithMaxTTL(time.Minute), redlock.WithObserver(rec.Observe))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(5*time.Minute), redlock.WithAutoExtend(false)))
+		for _, n := range cl.Nodes[:2] {
+			n.Stop()
+		}
+		_, err := c.Mutex("b").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		for _, n := range cl.Nodes[:2] {
+			n.Start()
+		}
+		for range 5 {
+			time.Sleep(10 * time.Second)
+			locktest.WantErr(t, l.Extend(t.Context(), 5*time.Minute), nil)
+		}
+		if got := strings.Join(log.Since(0), "\n"); strings.Contains(got, "votes again") || strings.Contains(got, "quorum again") {
+			t.Errorf("while no master votes: %s", got)
+		}
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false")
+		news := locktest.FilterEvents[redlock.NodeEvent](rec.Since(0))
+		if last, _ := news[len(news)-1].(redlock.NodeEvent); len(news) != 4 || !last.Up {
+			t.Errorf("of two masters that answer again: %+v", news)
+		}
+		time.Sleep(time.Minute)
+		locktest.WantErr(t, l.Extend(t.Context(), 5*time.Minute), nil)
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false", "quorum up: true")
+		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "votes again") != 2 || strings.Count(got, "quorum again") != 1 {
+			t.Errorf("in the end: %s", got)
+		}
+	})
+}
+
+// A first deployment is no outage, however long ago the masters were started.
+func TestLog_QuietOnBootstrap(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Evict(node.RecordKey("lock"))
+			n.Stop()
+			n.Start()
+		}
+		time.Sleep(10 * time.Second)
+		var log locktest.Log
+		locktest.Release(t, locktest.Acquire(t, cl.Client(log.Option()).Mutex("a")))
+		locktest.WantLines(t, log.Since(0), "")
+	})
+}
+
+// Under load a master that answers now and then would fill the log.
+func TestLog_ThrottlesFlappingMaster(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option(), redlock.WithRestartGuard(false))
+		for range 600 {
+			cl.Nodes[1].Stop()
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+			cl.Nodes[1].Start()
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+			time.Sleep(time.Second)
+		}
+		if got := log.Since(0); len(got) != 2*10 { // its illness, and that it is over
+			t.Errorf("%d lines in ten minutes: %q", len(got), got)
+		}
+	})
+}
+
+// A master that is slower than the others has a queue here. Whoever finds it full has learnt nothing of the master.
+func TestLog_FullQueueIsNoNodeFailure(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option())
+		c.Links[1].Inject(locktest.Reply(node.NotSent(node.ErrQueueFull)))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+		locktest.WantLines(t, log.Since(0), "")
+	})
+}
+
+// A program that closes its client and ends loses no line.
+func TestLog_FlushedByClose(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		log := &slowHandler{Handler: slog.DiscardHandler}
+		c := cl.Client(redlock.WithLogger(slog.New(log)))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithMaxHold(time.Second)))
+		<-l.Context().Done()
+		locktest.WantErr(t, c.Close(), nil)
+		if log.lines != 1 {
+			t.Errorf("%d lines written by the end of Close, want 1", log.lines)
+		}
+	})
+}
+
+// A full pipe or a slow disk may block a logger, also where it is asked for its level. Leases end all the same.
+func TestLog_HungLoggerDoesNotDelayExpiry(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		hang := make(chan struct{})
+		defer close(hang)
+		c := cl.Client(redlock.WithLogger(slog.New(blockingHandler{slog.DiscardHandler, hang})))
+		first := locktest.Acquire(t, c.Mutex("a", redlock.WithMaxHold(time.Second)))
+		second := locktest.Acquire(t, c.Mutex("b", redlock.WithMaxHold(2*time.Second)))
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		locktest.WantEnded(t, first, redlock.ErrLeaseLost)
+		locktest.WantEnded(t, second, redlock.ErrLeaseLost)
+	})
+}
+
+func TestLog_OmitsSecrets(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var log strings.Builder
+		c := cl.Client(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		l := locktest.Acquire(t, c.Mutex("secret-free"))
+		_, err := c.Mutex("secret-free").TryAcquire(t.Context())
+		time.Sleep(ttl)
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+		_ = c.Close()
+		synctest.Wait()
+		for what, text := range map[string]string{"log": log.String(), "error": err.Error()} {
+			if strings.Contains(text, l.Holder()) {
+				t.Errorf("the %s shows the holder's id: %s", what, text)
+			}
+		}
+		if !strings.Contains(log.String(), "secret-free") {
+			t.Errorf("a lease was lost and the log says nothing: %q", log.String())
+		}
+	})
+}
+
+// mute is a logger that waits for a channel before it says anything.
+type blockingHandler struct {
+	slog.Handler
+	hang chan struct{}
+}
+
+func (m blockingHandler) Enabled(context.Context, slog.Level) bool {
+	<-m.hang
+	return true
+}

@@ -1,0 +1,308 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// A client reaches one node of three only. It must not hold up the others.
+func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
+	t.Parallel()
+	for _, sees := range []int{1, 0} {
+		t.Run(fmt.Sprint("sees ", sees), func(t *testing.T) {
+			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+				l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
+				bad := cl.Client()
+				var wg sync.WaitGroup
+				ctx, cancel := context.WithCancel(t.Context())
+				wg.Go(func() {
+					if l, err := newLock(bad.Client).Acquire(ctx); err == nil {
+						_ = l.Release(t.Context())
+						t.Error("a client without a quorum got the lock")
+					}
+				})
+				time.Sleep(100 * ms)
+				for _, link := range bad.Links[sees:] {
+					link.Inject(locktest.Disconnect)
+				}
+				time.Sleep(4 * time.Second) // its heartbeats have failed for a TTL
+				chk := locktest.NewChecker(t, 0)
+				var others sync.WaitGroup
+				for i := range 4 {
+					c := cl.Client()
+					others.Go(func() {
+						for range 50 {
+							chk.Use(t.Context(), newLock(c.Client), i, 0, ms)
+						}
+					})
+				}
+				time.Sleep(time.Second)
+				start := time.Now()
+				locktest.Release(t, l)
+				others.Wait()
+				cancel()
+				wg.Wait()
+				if d := time.Since(start); d > 2*time.Second {
+					t.Errorf("200 hand-offs beside it took %v", d)
+				}
+				if g := chk.MaxGap(ms); g > 300*ms {
+					t.Errorf("free for %v with waiters", g)
+				}
+			})
+		})
+	}
+}
+
+// A minority in trouble slows no hand-off (I6), and when it is over there is nothing left that does.
+func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
+	t.Parallel()
+	troubles := map[string]struct {
+		start, end func(cl *locktest.Cluster, i int, all []*locktest.Client)
+	}{
+		"stopped": {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Stop() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Start() }},
+		"frozen":  {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Freeze() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Thaw() }},
+		"slow":    {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(3 * locktest.NodeTimeout) }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(0) }},
+		"deaf": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
+			injectThenDisconnect(all, i, locktest.Fault{DropReply: true})
+		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
+		"late": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
+			injectThenDisconnect(all, i, locktest.Fault{Late: time.Second})
+		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
+	}
+	for name, trouble := range troubles {
+		t.Run(name, func(t *testing.T) {
+			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+				cl.Options = locktest.Unguarded
+				var clients []*locktest.Client
+				for range 8 {
+					clients = append(clients, cl.Client())
+				}
+				race := func(when string, lap time.Duration) {
+					chk := locktest.NewChecker(t, 0)
+					start := time.Now()
+					var wg sync.WaitGroup
+					for i, c := range clients {
+						wg.Go(func() {
+							for range 4 {
+								chk.Use(t.Context(), newLock(c.Client), i, 0, ms)
+							}
+						})
+					}
+					wg.Wait()
+					// An attempt takes the limit where answers are lost, and two callers may split the other two nodes again and again:
+					// that is bad luck, and no rule.
+					gaps := chk.Gaps(ms)
+					if d := time.Since(start) - gaps[0] - gaps[1]; d > 32*lap+5*locktest.NodeTimeout {
+						t.Errorf("%s: 30 of 32 hand-offs took %v", when, d)
+					}
+					if gaps[2] > 5*locktest.NodeTimeout {
+						t.Errorf("%s: free for %v with waiters", when, gaps[:3])
+					}
+				}
+				race("before", 2*ms)
+				for i := range cl.Majority() {
+					trouble.start(cl, i, clients)
+					race("during", 20*ms)
+					trouble.end(cl, i, clients)
+					race("after", 10*ms)
+					time.Sleep(5 * time.Second) // one node at a time: what was late is there, and what it left has expired
+				}
+				cl.WantNoLeaks(11 * time.Second)
+			})
+		})
+	}
+}
+
+// One client's answers are lost, or come too late, from a majority or from all nodes, while it hears every call: it takes
+// locks without knowing. It has to leave and to back off (200 ms to 5 s), and the others go on.
+func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
+	t.Parallel()
+	for name, bad := range map[string]struct {
+		hears int
+		fault locktest.Fault
+	}{
+		"hears one":    {1, locktest.Fault{DropReply: true}},
+		"hears none":   {0, locktest.Fault{DropReply: true}},
+		"far from two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
+		"far from all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+				deaf := cl.Client()
+				for _, link := range deaf.Links[bad.hears:] {
+					link.Inject(func(*node.Op) locktest.Fault { return bad.fault })
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				var wg, others sync.WaitGroup
+				wg.Go(func() {
+					if l, err := newLock(deaf.Client).Acquire(ctx); err == nil {
+						_ = l.Release(t.Context())
+						t.Error("a client without a quorum got the lock")
+					}
+				})
+				chk := locktest.NewChecker(t, 0)
+				start := time.Now()
+				for i := range 4 {
+					c := cl.Client()
+					others.Go(func() {
+						for range 20 {
+							chk.Use(t.Context(), newLock(c.Client), i, 0, 10*ms)
+						}
+					})
+				}
+				others.Wait()
+				d := time.Since(start)
+				cancel()
+				wg.Wait()
+				if d > 4*time.Second {
+					t.Errorf("80 holds of 10 ms beside it took %v", d)
+				}
+				if most := int(d/(200*ms)) + 3; len(deaf.Sent(node.Acquire)) > most {
+					t.Errorf("it tried %d times in %v, with a back-off of at least 200 ms at most %d", len(deaf.Sent(node.Acquire)), d, most)
+				}
+				if g := chk.MaxGap(10 * ms); g > 3500*ms {
+					t.Errorf("free for %v with waiters", g)
+				}
+			})
+		})
+	}
+}
+
+// Each client is cut off from another node; any two of them share one. Order and pace stay.
+func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{3, 5} {
+		for name, f := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply} {
+			for _, kind := range locktest.FairKinds {
+				t.Run(fmt.Sprint(n, name, kind), func(t *testing.T) {
+					t.Parallel()
+					locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+						l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
+						chk := locktest.NewChecker(t, 0)
+						var wg sync.WaitGroup
+						for i := range 16 {
+							c := cl.Client()
+							for j := range n / 2 {
+								c.Links[(i+j)%n].Inject(f)
+							}
+							lk := locktest.ExclusiveKinds[kind](c.Client)
+							wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 20*ms) })
+							time.Sleep(250 * ms)
+						}
+						start := time.Now()
+						locktest.Release(t, l)
+						wg.Wait()
+						chk.WantOrder(16)
+						if d := time.Since(start); d > 16*150*ms+15*locktest.NodeTimeout {
+							t.Errorf("16 holds of 20 ms took %v", d)
+						}
+						if g := chk.MaxGap(20 * ms); g > 15*locktest.NodeTimeout { // an attempt takes the limit where answers are lost
+							t.Errorf("free for %v with waiters", g)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// Permits and readers where each client misses another node: never one too many, and all are usable.
+func TestPartition_AsymmetricSharedLocks(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{3, 5} {
+		for name, f := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply} {
+			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
+				t.Parallel()
+				seed := rand.Uint64()
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
+					var wg sync.WaitGroup
+					start := time.Now()
+					for i := range 24 {
+						c := cl.Client()
+						for j := range n / 2 {
+							c.Links[(i+j)%n].Inject(f)
+						}
+						rnd := rand.New(rand.NewPCG(seed, uint64(i)))
+						wg.Go(func() {
+							for range 4 {
+								sem.Use(t.Context(), c.Semaphore("s", 2), i, 2, time.Duration(rnd.IntN(20))*ms)
+								if i%4 == 0 {
+									rw.Use(t.Context(), c.RWMutex("r").Writer(), i, 0, time.Duration(rnd.IntN(20))*ms)
+								} else {
+									rw.Use(t.Context(), c.RWMutex("r").Reader(), i, locktest.Reader, time.Duration(rnd.IntN(20))*ms)
+								}
+							}
+						})
+					}
+					wg.Wait()
+					if d := time.Since(start); d > 30*time.Second {
+						t.Errorf("seed %d: took %v", seed, d)
+					}
+					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout { // an attempt takes the limit where nodes are deaf
+						t.Errorf("seed %d: nobody held a permit for %v, nobody read or wrote for %v", seed, sem.MaxIdle, rw.MaxIdle)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A reader's or a dead writer's remains on a minority keep no writer out.
+func TestPartition_MinorityLeftoversDoNotStarve(t *testing.T) {
+	for what, lock := range map[string]func(rw *redlock.RWMutex) redlock.Locker{"reader": (*redlock.RWMutex).Reader, "writer": (*redlock.RWMutex).Writer} {
+		for _, n := range []int{3, 5} {
+			t.Run(fmt.Sprint(what, n), func(t *testing.T) {
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					c := cl.Client(redlock.WithTTL(time.Minute))
+					l := locktest.Acquire(t, lock(c.RWMutex("a")))
+					for _, link := range c.Links[:(n-1)/2] {
+						link.Inject(locktest.Disconnect)
+					}
+					locktest.Release(t, l)
+					chk := locktest.NewChecker(t, 0)
+					var wg sync.WaitGroup
+					start := time.Now()
+					for i := range 20 {
+						c := cl.Client()
+						lk, permits := c.RWMutex("a").Writer(), 0
+						if i%3 == 0 {
+							lk, permits = c.RWMutex("a").Reader(), locktest.Reader
+						}
+						wg.Go(func() { chk.Use(t.Context(), lk, i, permits, ms) })
+						time.Sleep(ms)
+					}
+					wg.Wait()
+					if d := time.Since(start); d > time.Second {
+						t.Errorf("20 holds of 1 ms took %v", d)
+					}
+				})
+			})
+		}
+	}
+}
+
+// noticed is a fault of node i by which answers are lost. As soon as one is missing a client knows that the node is out of reach,
+// and sends it nothing more.
+func injectThenDisconnect(clients []*locktest.Client, i int, f locktest.Fault) {
+	for _, c := range clients {
+		var first atomic.Pointer[time.Time]
+		c.Links[i].Inject(func(op *node.Op) locktest.Fault {
+			now := time.Now()
+			first.CompareAndSwap(nil, &now)
+			if time.Since(*first.Load()) >= locktest.NodeTimeout {
+				return locktest.Disconnect(op)
+			}
+			return f
+		})
+	}
+}

@@ -1,0 +1,235 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/bridge"
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Two of three nodes have granted, and one of these forgets. Without the guard it lets somebody else in.
+func TestRestartGuard_PreventsDoubleGrant(t *testing.T) {
+	for how, lose := range locktest.DataLosses {
+		for kind, of := range locktest.ConflictingPairs() {
+			t.Run(how+", "+kind, func(t *testing.T) {
+				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					l := cl.AcquireBareQuorum(of[0])
+					lose(cl.Nodes[1])
+					c := cl.Client()
+					_, err := of[1](c.Client, redlock.WithWait(l.Validity())).Acquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrWaitExpired)
+					if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, of[1](c.Client))) }); d > time.Minute {
+						t.Errorf("no lease that it forgot can last any more, but it took %v", d)
+					}
+				})
+				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) { // this test can fail
+					l := cl.AcquireBareQuorum(of[0])
+					lose(cl.Nodes[1])
+					locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, of[1](cl.Client(redlock.WithRestartGuard(false)).Client)) })
+					locktest.WantHeld(t, l, locktest.Validity(ttl))
+				})
+			})
+		}
+	}
+}
+
+func TestRestartGuard_Defaults(t *testing.T) {
+	for _, test := range []struct {
+		nodes int
+		opts  []redlock.ClientOption
+		on    bool
+	}{
+		{1, nil, false},
+		{2, nil, false},
+		{3, nil, true},
+		{5, nil, true},
+		{2, []redlock.ClientOption{redlock.WithRestartGuard(true)}, true},
+		{3, []redlock.ClientOption{redlock.WithRestartGuard(false)}, false},
+	} {
+		locktest.RunWithDefaultMaxTTL(t, test.nodes, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client(test.opts...)
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
+			if on := c.Sent(node.Acquire)[0].Op.Guard.Enabled(); on != test.on {
+				t.Errorf("%d nodes, %d options: on is %v", test.nodes, len(test.opts), on)
+			}
+		})
+	}
+}
+
+func TestRestartGuard_InvalidOptions(t *testing.T) {
+	one, three := []node.Node{memnode.New("n", locktest.NodeTimeout)}, []node.Node{memnode.New("a", locktest.NodeTimeout), memnode.New("b", locktest.NodeTimeout), memnode.New("c", locktest.NodeTimeout)}
+	for _, test := range []struct {
+		nodes []node.Node
+		opt   redlock.ClientOption
+		says  string
+	}{
+		{one, redlock.WithRestartGuard(true), "needs more than one master"},
+		{three, redlock.WithMaxTTL(5), "WithMaxTTL(5ns)"},
+	} {
+		if _, err := bridge.Redlock.New(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
+			t.Errorf("%v, want %q", err, test.says)
+		}
+	}
+}
+
+func TestRestartGuard_EndpointThatChecksSlots(t *testing.T) {
+	t.Parallel()
+	endpoint, _ := redistest.StartCluster(t, 1)
+	servers := append(redistest.Start(t, 2), endpoint...)
+
+	t.Run("stays on with a hash tag in the prefix", func(t *testing.T) {
+		c := locktest.Open(t, servers, redlock.WithKeyPrefix("{app}"))
+		locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("a")))
+		endpoint[0].DB.Del(t.Context(), node.RecordKey("{app}"))
+		if masters, _ := c.Health(t.Context()); masters[2].Slotted || masters[2].Silent == 0 {
+			t.Errorf("got %+v, want a quarantine", masters[2])
+		}
+	})
+	t.Run("first attempt succeeds", func(t *testing.T) {
+		_, err := locktest.Open(t, servers).Mutex("first").TryAcquire(t.Context())
+		locktest.WantErr(t, err, nil)
+	})
+	t.Run("turns off", func(t *testing.T) {
+		servers[0].Kill() // every quorum needs the endpoint
+		var log locktest.Log
+		c := locktest.Open(t, servers, log.Option(), redlock.WithWait(30*time.Second))
+		for _, l := range []redlock.Locker{
+			c.Mutex("a"), c.Mutex("long", redlock.WithTTL(time.Hour)), c.Semaphore("b", 2), c.RWMutex("c").Writer(),
+			c.Group([]string{"{d}1", "{d}2"}),
+		} {
+			lease := locktest.AcquireBackground(t, l)
+			locktest.WantErr(t, lease.Extend(t.Context(), time.Minute), nil)
+			locktest.ReleaseBackground(t, lease)
+		}
+		awaitLogLine(t, &log, "restart guard is off, because a master is or may be a cluster")
+		servers[1].DB.FlushAll(t.Context())
+		if masters, err := c.Health(t.Context()); err != nil || masters[1].Slotted || !masters[2].Slotted {
+			t.Errorf("Health: %+v, %v", masters, err)
+		}
+	})
+	t.Run("group needs a hash tag", func(t *testing.T) {
+		wantAcquireError(t, locktest.Open(t, endpoint).Group([]string{"x", "y"}), "common hash tag")
+	})
+}
+
+func TestRestartGuard_LogsWhyServerIsUnidentified(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	var log locktest.Log
+	c := newWrapped(t, servers, func(c net.Conn) net.Conn { return anonymousConn{c} }, log.Option())
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("a")))
+	awaitLogLine(t, &log, "does not report a run_id")
+
+	for _, s := range servers {
+		s.ACL(t, "default -info")
+	}
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, locktest.Open(t, servers, log.Option()).Mutex("b")))
+	awaitLogLine(t, &log, "no right to use INFO")
+}
+
+// A replica that was promoted before the lease had reached it.
+func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
+	t.Parallel()
+	for _, guarded := range []bool{true, false} {
+		t.Run(strconv.FormatBool(guarded), func(t *testing.T) {
+			t.Parallel()
+			ttl := 2 * time.Second // rivals try for so long in vain
+			if !guarded {
+				ttl = time.Minute // one of them gets in long before
+			}
+			servers := redistest.Start(t, 4, "--repl-diskless-sync-delay", "0")
+			masters, replica := servers[:3], servers[3]
+			var second atomic.Pointer[redistest.Server] // who is found at the second address
+			second.Store(masters[1])
+			open := func() *redlock.Client {
+				var clients []*redis.Client
+				for i, m := range masters {
+					opt := &redis.Options{Addr: m.Addr}
+					if i == 1 {
+						opt.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+							return (&net.Dialer{}).DialContext(ctx, network, second.Load().Addr)
+						}
+					}
+					clients = append(clients, redis.NewClient(opt))
+				}
+				c, err := redlock.New(clients, redlock.WithRestartGuard(guarded), redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(min(locktest.RedisTimeout, ttl/2)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() {
+					_ = c.Close()
+					for _, client := range clients {
+						_ = client.Close()
+					}
+				})
+				return c
+			}
+			c, rival := open(), open()
+			locktest.WarmUp(t, c, masters)
+			_ = locktest.AcquireBackground(t, rival.Mutex("warm")).Release(t.Context())
+			host, port, _ := net.SplitHostPort(masters[1].Addr)
+			replica.DB.ReplicaOf(t.Context(), host, port)
+			redistest.Eventually(t, "the replica is in step", func() bool {
+				return strings.Contains(replica.DB.Info(t.Context(), "replication").Val(), "master_link_status:up")
+			})
+			replica.DB.ReplicaOf(t.Context(), "NO", "ONE")
+
+			l := locktest.AcquireOnAll(t, c.Mutex("a"), masters)
+			masters[2].DB.Del(t.Context(), "lock:a")
+			second.Store(replica)
+			masters[1].Kill()
+			var beside *redlock.Lease
+			for beside == nil && l.Validity() > 0 {
+				beside, _ = rival.Mutex("a").TryAcquire(t.Context())
+				time.Sleep(time.Millisecond)
+			}
+			if twice := l.Validity() > 0; twice == guarded {
+				t.Errorf("with the guard %v, granted twice is %v", guarded, twice)
+			}
+			_ = locktest.AcquireBackground(t, rival.Mutex("b")).Release(t.Context())
+		})
+	}
+}
+
+func TestRestartGuard_OffWithoutInfoPermission(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	urls := redistest.URLs(servers)
+	for i, s := range servers {
+		s.ACL(t, "poor on >p ~* &* +@all -info")
+		urls[i] = "redis://poor:p@" + s.Addr
+	}
+	var log locktest.Log
+	c := locktest.OpenURLs(t, urls, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	for range 3 {
+		l, err := c.Mutex("a").TryAcquire(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		locktest.WantErr(t, l.Extend(t.Context(), 20*time.Second), nil)
+		locktest.ReleaseBackground(t, l)
+	}
+	redistest.Eventually(t, "the log says so", func() bool { return strings.Count(log.String(), "the restart guard is off") == 1 })
+}
+
+// anonymousConn hides the server's run_id from scripts.
+type anonymousConn struct{ net.Conn }
+
+func (c anonymousConn) Write(p []byte) (int, error) {
+	return c.Conn.Write([]byte(strings.ReplaceAll(string(p), "'run_id:", "'absent:")))
+}

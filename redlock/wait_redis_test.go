@@ -1,0 +1,251 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/drift"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Subscriptions are cut again and again on all servers: exclusion and service stay, and nothing is left.
+func TestWaiters_Resubscribe(t *testing.T) {
+	t.Parallel()
+	redistest.Require(t)
+	for _, kind := range []string{"mutex", "fair group", "one permit", "writer"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 3)
+			ctx, cancel := context.WithCancel(t.Context())
+			killed := make(chan struct{})
+			go func() {
+				defer close(killed)
+				for ctx.Err() == nil {
+					time.Sleep(rand.N(100 * ms))
+					for _, s := range servers {
+						s.DB.ClientKillByFilter(ctx, "TYPE", "pubsub")
+					}
+				}
+			}()
+			takeTurns(t, 5, openLockers(t, kind, 4, servers)...)
+			cancel()
+			<-killed
+			locktest.AwaitNoLeaks(t, servers)
+		})
+	}
+}
+
+// Without the right to any channel all still works, by the poll.
+func TestWaiters_PollWithoutPubSub(t *testing.T) {
+	t.Parallel()
+	redistest.Require(t)
+	for _, kind := range []string{"mutex", "fair", "group", "one permit", "writer"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 3)
+			for _, s := range servers {
+				s.ACL(t, "default resetchannels")
+			}
+			takeTurns(t, 3, openLockers(t, kind, 4, servers)...)
+			locktest.AwaitNoLeaks(t, servers)
+		})
+	}
+}
+
+// How soon and how fairly a lock is handed on, and by how many commands, make bench tells.
+func TestWaiters_AllServedUnderContention(t *testing.T) {
+	t.Parallel()
+	for _, fair := range []bool{false, true} {
+		t.Run(fmt.Sprint("fair ", fair), func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 3)
+			takeTurns(t, 5, mutexes(locktest.OpenMany(t, 8, servers, redlock.WithFair(fair))...)...)
+			locktest.AwaitNoLeaks(t, servers)
+		})
+	}
+}
+
+// A client that cannot win must not head the queue on the nodes that it reaches.
+func TestWaiters_NotBlockedByPartitionedClient(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections, and answers nothing
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	servers := redistest.Start(t, 3)
+	clients := locktest.OpenMany(t, 2, servers)
+	cutOff := locktest.OpenURLs(t, []string{"redis://" + servers[0].Addr, "redis://" + silent.Addr().String(), "redis://" + servers[2].Addr})
+	locktest.WarmUp(t, cutOff, []*redistest.Server{servers[0], servers[2]})
+	servers[2].Kill()
+	ctx, cancel := context.WithCancel(t.Context())
+	var blocked sync.WaitGroup
+	defer blocked.Wait()
+	defer cancel()
+	blocked.Go(func() {
+		if _, err := cutOff.Mutex("x").Acquire(ctx); err == nil {
+			t.Error("acquired by a minority")
+		}
+	})
+	takeTurns(t, 5, mutexes(clients...)...)
+}
+
+func TestWaiters_ServedDespiteClockSkew(t *testing.T) {
+	t.Parallel()
+	for _, fair := range []bool{false, true} {
+		servers := redistest.Start(t, 3)
+		var clients []*redlock.Client
+		for _, off := range []time.Duration{-time.Hour, 0, 0, time.Hour} {
+			clients = append(clients, locktest.OpenSkewed(t, servers, off, redlock.WithFair(fair)))
+		}
+		takeTurns(t, 5, mutexes(clients...)...)
+	}
+}
+
+func TestWaiters_WarnOnceWithoutPubSub(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	urls := redistest.URLs(servers)
+	for i, s := range servers {
+		s.ACL(t, "deaf on >p ~* resetchannels +@all")
+		urls[i] = "redis://deaf:p@" + s.Addr
+	}
+	var log locktest.Log
+	deaf := locktest.OpenURLs(t, urls, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	warned := func() int { return strings.Count(log.String(), "sends no messages") }
+	takeTurns(t, 3, mutexes(append(locktest.OpenMany(t, 3, servers), deaf)...)...)
+	redistest.Eventually(t, "the log says so", func() bool { return warned() > 0 })
+	_ = deaf.Close()
+	if n := warned(); n != 1 {
+		t.Errorf("warned %d times", n)
+	}
+}
+
+// One subscription serves all who wait in one client. That one release calls one of them, a bubble shows.
+func TestWaiters_ShareSubscription(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	clients := locktest.OpenMany(t, 20, servers, redlock.WithTTL(time.Minute))
+	lease := locktest.AcquireBackground(t, clients[0].Mutex("x"))
+	var wg sync.WaitGroup
+	for i := range 100 {
+		wg.Go(func() { locktest.ReleaseBackground(t, locktest.AcquireBackground(t, clients[i%20].Mutex("x"))) })
+	}
+	redistest.Eventually(t, "one of each client waits", func() bool { return queueLength(servers[0]) == 20 })
+	listeners := func() int { return len(servers[0].DB.PubSubChannels(t.Context(), "*").Val()) }
+	redistest.Eventually(t, "all clients listen", func() bool { return listeners() == 20 })
+	locktest.ReleaseBackground(t, lease)
+	wg.Wait()
+	locktest.AwaitNoLeaks(t, servers)
+	redistest.Eventually(t, "nobody listens any more", func() bool { return listeners() == 0 })
+}
+
+// A waiter that died left a ticket, and a holder that died its lock: both end by themselves.
+func TestWaiters_SkipCrashedClients(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3)
+	clients := locktest.OpenMany(t, 3, servers)
+	holder := locktest.AcquireBackground(t, clients[0].Mutex("x", redlock.WithTTL(time.Minute)))
+	for i := range 5 {
+		dead, die := openCrashable(t, servers)
+		go func() { _, _ = dead.Mutex("x", redlock.WithFair(true)).Acquire(context.Background()) }()
+		redistest.Eventually(t, "it waits", func() bool { return queueLength(servers[0]) == i+1 })
+		die()
+	}
+	locktest.ReleaseBackground(t, holder)
+	locktest.AcquireBackground(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // and never released
+	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, clients[2].Mutex("x")))
+}
+
+// clientsOf returns handles of one lock, of a client each.
+func openLockers(t *testing.T, kind string, n int, servers []*redistest.Server) (lockers []redlock.Locker) {
+	t.Helper()
+	for range n {
+		lockers = append(lockers, locktest.ExclusiveKinds[kind](locktest.Open(t, servers), redlock.WithTTL(time.Minute)))
+	}
+	return lockers
+}
+
+// takeTurns lets all of them acquire their lock, which is one, and release it, again and again, until each has had it so many
+// times. Whoever starves among the others makes the test fail.
+func takeTurns(t *testing.T, least int64, lockers ...redlock.Locker) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	turns := make([]atomic.Int64, len(lockers))
+	var inside sync.Mutex
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	for i, l := range lockers {
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				lease, err := l.Acquire(ctx)
+				if err != nil {
+					if ctx.Err() == nil {
+						t.Error(err)
+					}
+					return
+				}
+				if inside.TryLock() {
+					turns[i].Add(1)
+					inside.Unlock()
+				} else {
+					t.Error("two hold it")
+				}
+				locktest.ReleaseBackground(t, lease)
+			}
+		})
+	}
+	redistest.Eventually(t, fmt.Sprintf("each of %d had %d turns", len(lockers), least), func() bool {
+		for i := range turns {
+			if turns[i].Load() < least {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// mutexes returns each client's handle of one mutex.
+func mutexes(clients ...*redlock.Client) (lockers []redlock.Locker) {
+	for _, c := range clients {
+		lockers = append(lockers, c.Mutex("x", redlock.WithTTL(time.Minute)))
+	}
+	return lockers
+}
+
+// inLine is how many wait for the mutex "x" on a server, the dead included.
+func queueLength(s *redistest.Server) int {
+	return int(s.DB.ZCard(context.Background(), "{lock:x}:redlock:mutex:line").Val())
+}
+
+// dying returns a client over the servers that dies without a word.
+func openCrashable(t *testing.T, servers []*redistest.Server) (c *redlock.Client, die func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(context.Background())
+	c = locktest.OpenWith(t, servers, drift.Plain{}, redis.Options{Dialer: func(dialCtx context.Context, network, addr string) (net.Conn, error) {
+		if ctx.Err() != nil {
+			return nil, errors.New("dead")
+		}
+		conn, err := (&net.Dialer{}).DialContext(dialCtx, network, addr)
+		if err == nil {
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+		}
+		return conn, err
+	}})
+	t.Cleanup(cancel)
+	return c, cancel
+}

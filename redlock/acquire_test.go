@@ -28,7 +28,7 @@ func TestAcquire_LocksEveryNode(t *testing.T) {
 			cl.WantLocks(n)
 			for _, node := range cl.Nodes {
 				if !locktest.HasLock(t, node, "a", l.Holder()) {
-					t.Errorf("%s does not know the holder", node)
+					t.Errorf("%s does not store the holder", node)
 				}
 			}
 			if l.Name() != "a" || len(l.Names()) != 1 || l.Names()[0] != "a" {
@@ -79,7 +79,7 @@ func TestAcquire_ExactlyOneContenderWins(t *testing.T) {
 			var won atomic.Int32
 			for i := range contenders {
 				c := cl.Client()
-				// Every client has another node next door.
+				// Each client is nearest to a different node.
 				for k, l := range c.Links {
 					d := time.Duration((i+k)%3+1) * time.Millisecond
 					l.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
@@ -126,7 +126,7 @@ func TestAcquire_RaceResolvesQuickly(t *testing.T) {
 				}
 				wg.Wait()
 				if d := <-first; d > time.Second {
-					t.Errorf("nobody won for %v", d)
+					t.Errorf("no winner for %v", d)
 				}
 			}
 		})
@@ -194,18 +194,18 @@ func TestAcquire_ToleratesMinorityFailure(t *testing.T) {
 func TestAcquire_NoQuorumWithMajorityDown(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // a wiped node answers
+			continue // a wiped node still replies
 		}
 		for _, size := range []int{1, 2, 3, 4, 5} {
 			t.Run(fmt.Sprintf("%s of %d", name, size), func(t *testing.T) {
 				locktest.Run(t, size, func(t *testing.T, cl *locktest.Cluster) {
 					c := cl.Client()
-					for _, n := range cl.Nodes[:(size+1)/2] { // half of an even number is enough
+					for _, n := range cl.Nodes[:(size+1)/2] { // half of an even cluster blocks the quorum
 						fail(n)
 					}
 					l, err := c.Mutex("a").TryAcquire(t.Context())
 					if l != nil {
-						t.Error("a lease without a quorum")
+						t.Error("acquired without a quorum")
 					}
 					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
 				})
@@ -219,7 +219,7 @@ func TestAcquire_FailsIfRoundOutlastsTTL(t *testing.T) {
 		clock := &locktest.FakeClock{}
 		c := cl.ClientWithClock(clock, redlock.WithRetry(redlock.RetryPolicy{Attempts: 3}))
 		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
-			clock.Advance(ttl) // the machine sleeps while the round is under way
+			clock.Advance(ttl) // the host suspends during the round
 			return locktest.Fault{}
 		}))
 		for _, acquire := range []func(*testing.T) (*redlock.Lease, error){
@@ -227,7 +227,7 @@ func TestAcquire_FailsIfRoundOutlastsTTL(t *testing.T) {
 			func(t *testing.T) (*redlock.Lease, error) { return c.Mutex("a").Acquire(t.Context()) },
 		} {
 			if l, err := acquire(t); l != nil || err == nil {
-				t.Errorf("a lease that is over: %v, %v", l, err)
+				t.Errorf("got an expired lease: %v, %v", l, err)
 			}
 			cl.WantFree()
 		}
@@ -247,10 +247,10 @@ func TestAcquire_RollsBackGrants(t *testing.T) {
 
 func TestAcquire_RollsBackUnconfirmedGrants(t *testing.T) {
 	tests := map[string]struct{ fail, heal func(n *memnode.Node) }{
-		"frozen":             {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
-		"too slow":           {func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
-		"answers just late":  {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout + 1) }, func(n *memnode.Node) { n.Delay(0) }},
-		"answers just there": {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
+		"frozen":                       {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
+		"too slow":                     {func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
+		"reply just after the timeout": {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout + 1) }, func(n *memnode.Node) { n.Delay(0) }},
+		"reply at the timeout":         {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -260,7 +260,7 @@ func TestAcquire_RollsBackUnconfirmedGrants(t *testing.T) {
 				test.fail(cl.Nodes[0])
 				test.fail(cl.Nodes[1])
 				if l, err := c.Mutex("a").TryAcquire(t.Context()); err == nil {
-					_ = l.Release(t.Context()) // an answer at the very limit may count
+					_ = l.Release(t.Context()) // a reply exactly at the timeout may count
 				}
 				time.Sleep(10 * locktest.NodeTimeout)
 				test.heal(cl.Nodes[0])
@@ -269,7 +269,7 @@ func TestAcquire_RollsBackUnconfirmedGrants(t *testing.T) {
 				cl.WantLocks(1)
 				time.Sleep(ttl)
 				if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-					t.Errorf("left after the TTL: %q", leaked)
+					t.Errorf("keys leaked past the TTL: %q", leaked)
 				}
 			})
 		})
@@ -288,7 +288,7 @@ func TestAcquire_RecoversFromLostReplies(t *testing.T) {
 }
 
 func TestAcquire_ForeignKeyBlocksOnlyOnMajority(t *testing.T) {
-	t.Run("on a minority neither blocks nor is touched", func(t *testing.T) {
+	t.Run("minority is ignored and preserved", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			locktest.SetLock(t, cl.Nodes[0], "a", "foreign", time.Hour)
 			c := cl.Client()
@@ -297,12 +297,12 @@ func TestAcquire_ForeignKeyBlocksOnlyOnMajority(t *testing.T) {
 			locktest.Release(t, l)
 			synctest.Wait()
 			if !locktest.HasLock(t, cl.Nodes[0], "a", "foreign") || locktest.LockTTL(t, cl.Nodes[0], "a") != time.Hour {
-				t.Error("the foreign key was touched")
+				t.Error("the foreign key was modified")
 			}
 			cl.WantLocks(1)
 		})
 	})
-	t.Run("on a majority blocks until it ends", func(t *testing.T) {
+	t.Run("majority blocks until expiry", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			for _, n := range cl.Majority() {
 				locktest.SetLock(t, n, "a", "foreign", time.Second)
@@ -323,14 +323,13 @@ func TestAcquire_NotReentrant(t *testing.T) {
 		locktest.Acquire(t, m)
 		l, err := m.TryAcquire(t.Context())
 		if l != nil {
-			t.Error("a second lease")
+			t.Error("acquired a held mutex")
 		}
 		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	})
 }
 
-// A connection is made in several steps, over long links each takes its time: the first call waits for all of them, and not just
-// for as long as a node may take for an answer.
+// Connecting takes several round trips, which together may exceed the node timeout.
 func TestAcquire_FirstCallAwaitsConnections(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -342,7 +341,7 @@ func TestAcquire_FirstCallAwaitsConnections(t *testing.T) {
 	})
 }
 
-// The same handle serves everybody, and every acquire has a lease of its own.
+// Goroutines share one handle, and each acquire gets its own lease.
 func TestAcquire_SharedHandle(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client().Mutex("a")
@@ -354,7 +353,7 @@ func TestAcquire_SharedHandle(t *testing.T) {
 				l := locktest.Acquire(t, m)
 				mu.Lock()
 				if holders[l.Holder()] {
-					t.Error("two leases with one holder")
+					t.Error("two leases share a holder ID")
 				}
 				holders[l.Holder()] = true
 				mu.Unlock()
@@ -390,15 +389,15 @@ func TestAcquire_CrowdedNameDelaysNoOther(t *testing.T) {
 	})
 }
 
-// A majority is frozen for longer than the TTL, while callers try in vain. When it goes on it takes what it was sent for news,
-// and locks the names for a full TTL: whoever has sent that takes it back.
+// A majority is frozen for longer than the TTL. On thawing, it executes the buffered acquires with a full TTL, so their
+// senders must still roll them back.
 func TestAcquire_RollsBackAfterMajorityThaws(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		thaw := time.Now().Add(3 * ttl)
 		frozen := func(op *node.Op) locktest.Fault {
 			if op.Kind == node.Acquire {
-				return locktest.Fault{Late: time.Until(thaw)} // it is in the buffers of the server
+				return locktest.Fault{Late: time.Until(thaw)} // buffered by the server
 			}
 			return locktest.Disconnect(op)
 		}
@@ -421,14 +420,14 @@ func TestAcquire_RollsBackAfterMajorityThaws(t *testing.T) {
 func TestAcquire_UnsentCallsNeedNoRollback(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
-		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: locktest.NodeTimeout / 2} }) // of the client's own
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: locktest.NodeTimeout / 2} }) // queued in the client
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/4)
 		defer cancel()
 		_, err := c.Mutex("a").Acquire(ctx)
 		locktest.WantErr(t, err, context.DeadlineExceeded)
 		time.Sleep(locktest.NodeTimeout)
 		if keys := cl.Keys(func(string) bool { return true }); len(keys) > 0 {
-			t.Errorf("left behind: %q", keys)
+			t.Errorf("leaked keys: %q", keys)
 		}
 	})
 }
@@ -446,7 +445,7 @@ func TestAcquire_ErrorNamesCause(t *testing.T) {
 	}
 }
 
-// In the healthy case the token costs no round trip of its own.
+// On healthy nodes, the token costs no extra round trip.
 func TestAcquire_UncontendedScriptCount(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -456,7 +455,7 @@ func TestAcquire_UncontendedScriptCount(t *testing.T) {
 	for i := range 30 {
 		name, before := fmt.Sprint("cheap", i), countScripts(servers)
 		l := locktest.AcquireBackground(t, c.Mutex(name))
-		for _, want := range []int64{1, 0} { // a release would take back an acquire that is still queued here
+		for _, want := range []int64{1, 0} { // a release would cancel an acquire that is still queued
 			for _, s := range servers {
 				redistest.Eventually(t, fmt.Sprint(want, " locks are on ", s.Addr), func() bool { return s.DB.Exists(t.Context(), "lock:"+name).Val() == want })
 			}
@@ -467,12 +466,12 @@ func TestAcquire_UncontendedScriptCount(t *testing.T) {
 		costs = append(costs, countScripts(servers)-before)
 	}
 	slices.Sort(costs)
-	if n := costs[len(costs)/2]; n != 2*3 { // where a machine stops for a second, more is asked
+	if n := costs[len(costs)/2]; n != 2*3 { // the median, since a stall causes extra scripts
 		t.Errorf("%d scripts for a lease on 3 nodes, want one for each acquire and release: %v", n, costs)
 	}
 }
 
-// A string that somebody else stored blocks on a majority, and neither blocks nor is touched on a minority.
+// Another program's key blocks the lock on a majority. On a minority, it is ignored and preserved.
 func TestAcquire_RespectsForeignKey(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -484,11 +483,11 @@ func TestAcquire_RespectsForeignKey(t *testing.T) {
 	_, err := c.Mutex("x").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	if !strings.Contains(err.Error(), "without a time limit") {
-		t.Errorf("the error does not say that the holds have no end: %v", err)
+		t.Errorf("the error does not report the missing expiry: %v", err)
 	}
 	for _, s := range servers[:2] {
 		if s.DB.Get(t.Context(), "lock:x").Val() != "somebody" {
-			t.Error("the foreign key was touched")
+			t.Error("the foreign key was modified")
 		}
 	}
 }

@@ -28,12 +28,12 @@ func TestAutoExtend_OutlivesTTL(t *testing.T) {
 		}
 		locktest.Release(t, l)
 		if l.AutoExtending() {
-			t.Error("a released lease says that it extends itself")
+			t.Error("a released lease reports auto-extension")
 		}
 	})
 }
 
-// Leases that were acquired together need not extend together: the interval is the longest that may pass.
+// The interval is an upper bound, so leases acquired together may renew at different times.
 func TestAutoExtend_FollowsInterval(t *testing.T) {
 	for interval, opt := range map[time.Duration]redlock.Option{
 		ttl / 3:     redlock.WithTTL(ttl),
@@ -79,7 +79,7 @@ func TestAutoExtend_OffByDefaultForAcquire(t *testing.T) {
 func TestAutoExtend_SurvivesShortOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // that is a loss
+			continue // a wipe loses the lease
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -107,7 +107,7 @@ func TestAutoExtend_SurvivesShortOutage(t *testing.T) {
 func TestAutoExtend_ExpiresDuringLongOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // that is told earlier
+			continue // a wipe is detected earlier
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -118,7 +118,7 @@ func TestAutoExtend_ExpiresDuringLongOutage(t *testing.T) {
 				locktest.WantElapsed(t, locktest.Validity(ttl), func() { <-l.Context().Done() })
 				locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 				if l.AutoExtending() {
-					t.Error("a lost lease says that it extends itself")
+					t.Error("a lost lease reports auto-extension")
 				}
 			})
 		})
@@ -135,12 +135,12 @@ func TestAutoExtend_DetectsLossWithinInterval(t *testing.T) {
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		time.Sleep(locktest.NodeTimeout)
-		cl.WantFree() // nothing was created again, and the minority's keys are gone as well
+		cl.WantFree() // no key was recreated, and the minority's keys are deleted
 	})
 }
 
-// A rival that tried at the same moment, and gave up, leaves a lease on a bare quorum. It is whole again before the next
-// extension is due, and then no longer depends on each of its nodes.
+// A competing attempt can leave a lease on a bare quorum. It must be repaired before the next regular extension, so
+// that it tolerates a node failure again.
 func TestAutoExtend_RepairsBareQuorum(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "rival", 100*time.Millisecond)
@@ -156,7 +156,7 @@ func TestAutoExtend_RepairsBareQuorum(t *testing.T) {
 	})
 }
 
-// What cannot be repaired, since the rival stays, costs a few extensions and no more.
+// The competitor's key stays, so every repair fails.
 func TestAutoExtend_LimitsRepairAttempts(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "rival", time.Hour)
@@ -205,7 +205,7 @@ func TestAutoExtend_StopsWhenLeaseEnds(t *testing.T) {
 				time.Sleep(ttl)
 				end(t, cl, c, l)
 				if l.AutoExtending() {
-					t.Error("says that it extends itself")
+					t.Error("the ended lease reports auto-extension")
 				}
 				before := len(c.Sent(node.Extend)) + len(c.Sent(node.Repair))
 				time.Sleep(10 * ttl)
@@ -243,12 +243,12 @@ func TestAutoExtend_EndsAtMaxHold(t *testing.T) {
 					c := cl.Client()
 					l := locktest.Acquire(t, c.Mutex("a", opt, redlock.WithMaxHold(hold)))
 					if l.Validity() > hold {
-						t.Errorf("validity %v, it will be over after %v", l.Validity(), hold)
+						t.Errorf("validity %v exceeds the maximum hold %v", l.Validity(), hold)
 					}
 					time.Sleep(hold / 2)
 					_ = l.Extend(t.Context(), time.Hour)
 					if l.Validity() > hold/2 {
-						t.Errorf("validity %v, it will be over after %v", l.Validity(), hold/2)
+						t.Errorf("validity %v exceeds the maximum hold %v", l.Validity(), hold/2)
 					}
 					locktest.WantElapsed(t, hold/2, func() { <-l.Context().Done() })
 					locktest.WantEnded(t, l, redlock.ErrLeaseLost)
@@ -260,14 +260,13 @@ func TestAutoExtend_EndsAtMaxHold(t *testing.T) {
 	}
 }
 
-// WithAutoExtend: leases extend themselves until they are released, lost, or reach WithMaxHold.
 func TestAutoExtend_OutlivesShorterExtension(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
 		locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
 		time.Sleep(time.Minute)
 		if cause := context.Cause(l.Context()); cause != nil || l.Validity() == 0 {
-			t.Errorf("over although every node is well: %v", cause)
+			t.Errorf("lease ended on healthy nodes: %v", cause)
 		}
 	})
 }
@@ -295,7 +294,7 @@ func TestAutoExtend_TinyTTLDoesNotSpin(t *testing.T) {
 			cl.WantFree()
 		})
 	})
-	for name, fail := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply, "failing": locktest.Reply(node.Failed(locktest.ErrReplyLost, false))} {
+	for name, fail := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply, "failing": locktest.Reply(node.Failed(locktest.ErrReplyLost, false))} {
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
@@ -333,7 +332,7 @@ func TestAutoExtend_PermanentErrorKeepsDeadline(t *testing.T) {
 		c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true)))
 		time.Sleep(locktest.Validity(ttl) - 1)
 		if err := l.Context().Err(); err != nil {
-			t.Fatalf("over before its deadline: %v", context.Cause(l.Context()))
+			t.Fatalf("lease ended before its deadline: %v", context.Cause(l.Context()))
 		}
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
@@ -341,8 +340,8 @@ func TestAutoExtend_PermanentErrorKeepsDeadline(t *testing.T) {
 	})
 }
 
-// One master of three is silent, and many leases were lost on another: their extensions are decided only when the silent one's time
-// is up. Nobody else's lease waits for that.
+// One of three masters hangs and another has lost many leases, so their extensions take a full node timeout. They must
+// not delay other leases.
 func TestAutoExtend_NoHeadOfLineBlocking(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.ShortTTLClient(redlock.WithAutoExtend(true))
@@ -360,7 +359,7 @@ func TestAutoExtend_NoHeadOfLineBlocking(t *testing.T) {
 	})
 }
 
-// Thousands of leases are extended while a master is silent.
+// Many leases are extended while a master hangs.
 func TestAutoExtend_BoundsGoroutines(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithAutoExtend(true), redlock.WithTTL(time.Minute))
@@ -385,7 +384,7 @@ func TestAutoExtend_BoundsGoroutines(t *testing.T) {
 	})
 }
 
-// Every master forgets once, with time to mend between: leases, of every primitive, live on where they extend themselves.
+// Each master loses its data once, with time for repair in between.
 func TestAutoExtend_RepairsEveryPrimitive(t *testing.T) {
 	for name, newLock := range map[string]func(c *redlock.Client) redlock.Locker{
 		"permits": func(c *redlock.Client) redlock.Locker { return c.Semaphore("a", 3) },

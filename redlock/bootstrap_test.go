@@ -45,7 +45,8 @@ func TestBootstrap_ConcurrentClients(t *testing.T) {
 	}
 }
 
-// Of the three masters only the first is told to vote. Then it is no new one, and could end the others' chance to be found new.
+// Only the first of three masters receives the resolution. It is then no longer new, so without a retry the others
+// might never be recognized as new.
 func TestBootstrap_RetriesResolution(t *testing.T) {
 	for how, lose := range map[string]func(*node.Op) locktest.Fault{"it is lost": locktest.Disconnect, "the answer is lost": locktest.DropReply} {
 		t.Run(how, func(t *testing.T) {
@@ -70,7 +71,7 @@ func TestBootstrap_RetriesResolution(t *testing.T) {
 	}
 }
 
-// A client finds that the masters are new. Before it has told all of them, a client meets them whose clock is behind.
+// A client with a lagging clock arrives while another has initialized only some of the masters.
 func TestBootstrap_SkewedClients(t *testing.T) {
 	for _, age := range []time.Duration{0, time.Minute} {
 		t.Run(fmt.Sprint("the masters have run for ", age), func(t *testing.T) {
@@ -98,7 +99,8 @@ func TestBootstrap_SkewedClients(t *testing.T) {
 	}
 }
 
-// The first client of new masters dies at once. Its clock was ahead, and the next one's must not have to catch up.
+// The first client, whose clock is ahead, crashes during bootstrap. The next must not wait for its own clock to catch
+// up.
 func TestBootstrap_FinishedByLaggingClient(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -121,7 +123,7 @@ func TestBootstrap_FinishedByLaggingClient(t *testing.T) {
 	})
 }
 
-// A node that is not there may be one that knows of leases.
+// An unreachable node might store leases.
 func TestBootstrap_WaitsForAllNodes(t *testing.T) {
 	for name, comes := range map[string]bool{"the last one comes": true, "it does not": false} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +136,7 @@ func TestBootstrap_WaitsForAllNodes(t *testing.T) {
 				_, err := c.Mutex("a").TryAcquire(t.Context())
 				locktest.WantErr(t, err, redlock.ErrNoQuorum)
 				if !strings.Contains(err.Error(), "it is new or lost its data") {
-					t.Errorf("%v does not say why", err)
+					t.Errorf("%v does not name the cause", err)
 				}
 				if comes {
 					cl.Nodes[2].Start()
@@ -151,8 +153,8 @@ func TestBootstrap_WaitsForAllNodes(t *testing.T) {
 	}
 }
 
-// A client looks at new nodes. Before it hears of the last one, another client lets them in and takes a lease, and the last one
-// forgets that. Together that looks like three new nodes.
+// While one client's check of the last node is in flight, another initializes the nodes and takes a lease, which the
+// last node then loses. The first check alone would see three new nodes.
 func TestBootstrap_RequiresTwoChecks(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -171,7 +173,7 @@ func TestBootstrap_RequiresTwoChecks(t *testing.T) {
 	})
 }
 
-// A node was replaced by a new one, and the others remember but can't lock: to meet them again would help nobody.
+// One node was replaced, and the others have their data but fail to lock. Checking them again would not help.
 func TestBootstrap_NotRepeatedAmongFailingNodes(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Nodes[2].Wipe()
@@ -187,7 +189,7 @@ func TestBootstrap_NotRepeatedAmongFailingNodes(t *testing.T) {
 	})
 }
 
-// Somebody who has a lease has met the nodes, and they are not new.
+// A client that holds a lease knows that the nodes are not new.
 func TestBootstrap_NotRepeatedAfterTotalDataLoss(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()

@@ -19,7 +19,7 @@ func TestCancel_BeforeCallSendsNothing(t *testing.T) {
 			for _, acquire := range []func(context.Context) (*redlock.Lease, error){c.Mutex("a").Acquire, c.Mutex("a").TryAcquire} {
 				l, err := acquire(ctx)
 				if l != nil {
-					t.Fatal("a lease on a context that had ended")
+					t.Fatal("acquired with a canceled context")
 				}
 				locktest.WantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 				locktest.WantErr(t, err, errCause)
@@ -87,9 +87,8 @@ func TestCancel_DeadlineInterruptsRound(t *testing.T) {
 	})
 }
 
-// Whenever the caller gives up, it has either a lease or an error, and with an error nothing stays locked.
 func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
-	for _, counters := range []string{"equal", "scattered"} { // scattered ones need a raise
+	for _, counters := range []string{"equal", "scattered"} { // scattered counters force a raise
 		for at := time.Duration(0); at <= 60*time.Millisecond; at += time.Millisecond {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				if counters == "scattered" {
@@ -102,7 +101,7 @@ func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 				defer cancel()
 				l, err := cl.Client().Mutex("a").Acquire(ctx)
 				if (l == nil) == (err == nil) {
-					t.Fatalf("cancelled after %v: %v, %v", at, l, err)
+					t.Fatalf("canceled after %v: %v, %v", at, l, err)
 				}
 				if err != nil {
 					locktest.WantErr(t, err, context.DeadlineExceeded)
@@ -113,7 +112,7 @@ func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 				time.Sleep(2 * locktest.NodeTimeout)
 				cl.WantFree()
 				if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-					t.Errorf("cancelled after %v, left behind: %q", at, leaked)
+					t.Errorf("canceled after %v, leaked keys: %q", at, leaked)
 				}
 			})
 		}
@@ -130,15 +129,14 @@ func TestCancel_NodeTimeoutIsNotCallerDeadline(t *testing.T) {
 	})
 }
 
-// New masters have to hear from the client that they are new. Whoever gives up in the meantime is told of that, and not of
-// an outage.
+// A caller that cancels while new masters are being initialized gets its context's error.
 func TestCancel_DuringBootstrapIsNoOutage(t *testing.T) {
 	for name, test := range map[string]struct {
 		end  func(c *locktest.Client, cancel func())
 		want error
 	}{
-		"cancelled": {func(_ *locktest.Client, cancel func()) { cancel() }, context.Canceled},
-		"closed":    {func(c *locktest.Client, _ func()) { _ = c.Close() }, redlock.ErrClosed},
+		"canceled": {func(_ *locktest.Client, cancel func()) { cancel() }, context.Canceled},
+		"closed":   {func(c *locktest.Client, _ func()) { _ = c.Close() }, redlock.ErrClosed},
 	} {
 		for after := time.Millisecond; after < locktest.NodeTimeout; after += locktest.NodeTimeout / 20 {
 			t.Run(fmt.Sprint(name, " after ", after), func(t *testing.T) {
@@ -158,7 +156,7 @@ func TestCancel_DuringBootstrapIsNoOutage(t *testing.T) {
 	}
 }
 
-// Cancel while nothing answers, at all stages of a wait: it returns within the node timeout and leaves nothing.
+// At any stage of the wait, cancellation returns within the node timeout and leaks no keys.
 func TestCancel_EndsWaitDuringOutage(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -184,7 +182,7 @@ func TestCancel_EndsWaitDuringOutage(t *testing.T) {
 			if err := l.Release(t.Context()); err != nil {
 				t.Error(err)
 			}
-			cl.WantNoLeaks(11 * time.Second) // the marks of late acquires live for a TTL
+			cl.WantNoLeaks(11 * time.Second) // tombstones last for a TTL
 		}
 	})
 }

@@ -39,7 +39,7 @@ func TestClient_ZeroValue(t *testing.T) {
 	locktest.WantErr(t, c.Shutdown(t.Context()), nil)
 }
 
-// Servers close connections that are idle. A job that runs now and then must not notice.
+// Servers close idle connections, which must not affect an infrequent job.
 func TestClient_ReconnectsAfterIdleClose(t *testing.T) {
 	t.Parallel()
 	for _, secure := range []bool{false, true} {
@@ -80,7 +80,7 @@ func TestClient_ReconnectsAfterIdleClose(t *testing.T) {
 	}
 }
 
-// A round trip takes a quarter of what a node may take, and a connection several of them. Whoever needs one waits for it.
+// A round trip takes a quarter of the node timeout, and connecting takes several.
 func TestClient_AwaitsSlowConnection(t *testing.T) {
 	t.Parallel()
 	_, addr, roots := startTLS(t)
@@ -90,7 +90,7 @@ func TestClient_AwaitsSlowConnection(t *testing.T) {
 	c, err := redlock.New([]*redis.Client{user}, locktest.WithRedisTimeout, redlock.WithTTL(time.Minute))
 	locktest.WantErr(t, err, nil)
 	defer c.Close()
-	link.Set(locktest.RedisTimeout / 9) // each way: it is connected within the limit, and answers after it
+	link.Set(locktest.RedisTimeout / 9) // each way: connects within the timeout, but replies after it
 	l, err := c.Mutex("far").TryAcquire(t.Context())
 	locktest.WantErr(t, err, nil)
 	locktest.ReleaseBackground(t, l)
@@ -122,7 +122,7 @@ func TestClient_RetriesOnFreshConnection(t *testing.T) {
 	}
 }
 
-// expiringConn fails on its first write after the epoch has changed, like one that a load balancer has forgotten.
+// expiringConn fails on its first write after the epoch changes, like a connection dropped by a load balancer.
 type expiringConn struct {
 	net.Conn
 	born  int32

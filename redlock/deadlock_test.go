@@ -12,8 +12,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Who waits for what it has itself waits for ever. It is told instead: also if it has the lock through another client, and if it has all
-// permits of a semaphore.
+// Waiting for one's own lock is an error, even through another client or when holding all permits of a semaphore.
 func TestDeadlock_DetectsSelfWait(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		a, b := cl.Client(), cl.Client()
@@ -37,7 +36,8 @@ func TestDeadlock_DetectsSelfWait(t *testing.T) {
 	})
 }
 
-// What a function leaves running gets the lock when the function has returned, if its context goes on. What the function waits for is told.
+// Background work whose context outlives the function acquires the lock afterward. Work that the function waits for
+// gets a deadlock error.
 func TestDeadlock_BackgroundWorkAcquiresLater(t *testing.T) {
 	free := context.WithoutCancel
 	cancelable := func(ctx context.Context) context.Context {
@@ -104,7 +104,7 @@ func TestWithoutLease_DisablesDeadlockCheck(t *testing.T) {
 	})
 }
 
-// A lease that is lost ends by itself, also if no master hears that: whoever wants the lock waits for it, and for nothing of its own.
+// A lost lease's keys expire even if no master is reachable, so waiting for them is not a deadlock.
 func TestDeadlock_IgnoresLostLease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		a, b := cl.Client(), cl.Client()

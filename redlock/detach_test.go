@@ -96,7 +96,7 @@ func TestResume_PassesWaitersOnce(t *testing.T) {
 	}
 }
 
-// Each caller is nearest to another master.
+// Each caller is nearest to a different master.
 func TestResume_Race(t *testing.T) {
 	for callers, winners := range map[int]int{2: 1, 3: 0} {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -28,7 +28,7 @@ func TestDo_ExtendsAndReleases(t *testing.T) {
 				t.Errorf("lease %v, %v", l, ok)
 			}
 			if ctx.Value(ctxKey{}) != "kept" || l.Context().Value(ctxKey{}) != "kept" {
-				t.Error("the values of the caller's context are gone")
+				t.Error("the caller's context values were dropped")
 			}
 			time.Sleep(5 * ttl)
 			lease = l
@@ -45,19 +45,19 @@ func TestDo_ReturnsErrorUnchanged(t *testing.T) {
 		m := cl.Client().Mutex("a")
 		for _, want := range []error{nil, errBody, redlock.ErrNotAcquired, redlock.ErrLeaseLost, fmt.Errorf("wrapped: %w", errBody)} {
 			if err := redlock.Do(t.Context(), m, func(context.Context) error { return want }); err != want { //nolint:errorlint // unchanged
-				t.Errorf("Do returned %v, the body %v", err, want)
+				t.Errorf("Do = %v, want %v", err, want)
 			}
 			ran, err := redlock.TryDo(t.Context(), m, func(context.Context) error { return want })
 			if !ran || err != want { //nolint:errorlint // unchanged
-				t.Errorf("TryDo returned %v, %v, the body %v", ran, err, want)
+				t.Errorf("TryDo = %v, %v, want error %v", ran, err, want)
 			}
 		}
 		cl.WantFree()
 	})
 }
 
-// A function that stops because its lease is lost often returns only that its context has ended. Programs ignore that at a shutdown:
-// they must not miss the loss.
+// After a lease loss, functions often return just ctx.Err(). Programs ignore that error as a normal shutdown, so it
+// must not hide the loss.
 func TestDo_ReportsLossFirst(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client().Mutex("a", redlock.WithMaxHold(time.Second))
@@ -110,7 +110,7 @@ func TestDoValue_ReturnsResult(t *testing.T) {
 		n, err := redlock.DoValue(t.Context(), m, func(context.Context) (int, error) { return 42, nil })
 		locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		if n != 0 {
-			t.Errorf("%d from a body that did not run", n)
+			t.Errorf("got %d although the function did not run", n)
 		}
 	})
 }
@@ -136,11 +136,11 @@ func TestDo_SkipsFunctionWithoutLock(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.Client(redlock.WithWait(time.Second))
 				test.prepare(t, cl, c)
-				body := func(context.Context) error { t.Error("the body ran"); return nil }
+				body := func(context.Context) error { t.Error("the function ran"); return nil }
 				locktest.WantErr(t, redlock.Do(t.Context(), c.Mutex(test.name), body), test.do)
 				ran, err := redlock.TryDo(t.Context(), c.Mutex(test.name), body)
 				if ran {
-					t.Error("TryDo says that it ran")
+					t.Error("TryDo reports that the function ran")
 				}
 				locktest.WantErr(t, err, test.try)
 			})
@@ -221,7 +221,7 @@ func TestDo_PropagatesCancellation(t *testing.T) {
 			body = redlock.Do(ctx, cl.Client().Mutex("a"), func(ctx context.Context) error {
 				<-ctx.Done()
 				if l, _ := redlock.FromContext(ctx); l.Validity() == 0 {
-					t.Error("the lease ended before the body did")
+					t.Error("the lease ended before the function returned")
 				}
 				locktest.WantErr(t, ctx.Err(), context.Canceled)
 				locktest.WantErr(t, context.Cause(ctx), cause)
@@ -283,7 +283,7 @@ func TestDo_JoinsReleaseError(t *testing.T) {
 			})
 			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
 			if body != nil && !errors.Is(err, body) {
-				t.Errorf("%v hides the body's error", err)
+				t.Errorf("%v does not wrap the function's error", err)
 			}
 			cl.Nodes[0].Start()
 			cl.Nodes[1].Start()
@@ -342,7 +342,7 @@ func TestDo_NestedLeasesInnermostFirst(t *testing.T) {
 				return nil
 			})
 			if name(outer) != "outer" {
-				t.Errorf("after the inner: %q", name(outer))
+				t.Errorf("after the inner Do: %q", name(outer))
 			}
 			return err
 		})
@@ -420,7 +420,7 @@ func TestDo_SuspendCancelsFunction(t *testing.T) {
 			time.Sleep(time.Minute)
 			clock.Advance(time.Hour)
 			if d := locktest.Elapsed(func() { <-ctx.Done() }); d > 100*time.Millisecond {
-				t.Errorf("the body's context ended after %v of running time", d)
+				t.Errorf("the function's context ended after %v of running time", d)
 			}
 			return nil
 		})
@@ -467,7 +467,7 @@ func TestWrap_RunsUnderLock(t *testing.T) {
 	})
 }
 
-// Each caller gets the number that it has counted up to, and nobody else the same.
+// Each caller increments a counter under the lock and must get a unique value.
 func TestDoValue_SerializesCallers(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -496,7 +496,7 @@ func TestDoValue_SerializesCallers(t *testing.T) {
 	locktest.AwaitNoLocks(t, servers)
 }
 
-// broken is a Locker that has nothing but an error.
+// failingLocker is a Locker that always returns err.
 type failingLocker struct{ err error }
 
 func (b failingLocker) Acquire(context.Context) (*redlock.Lease, error) { return nil, b.err }

@@ -23,15 +23,15 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	locktest.WantErr(t, err, nil)
 	defer c.Close()
 	l := locktest.AcquireBackground(t, c.Mutex("a"))
-	lives := func(key string) time.Duration { // on the first master, which may not be of the quorum that was waited for
-		redistest.Eventually(t, "there is the key "+key, func() bool { return servers[0].DB.Exists(t.Context(), key).Val() == 1 })
+	lives := func(key string) time.Duration { // on the first master, which may lag behind the quorum
+		redistest.Eventually(t, "the master stores key "+key, func() bool { return servers[0].DB.Exists(t.Context(), key).Val() == 1 })
 		return servers[0].DB.PTTL(t.Context(), key).Val()
 	}
 	if ttl := lives("jobs:a"); ttl > 30*time.Second {
 		t.Errorf("the key jobs:a has a TTL of %v", ttl)
 	}
 	locktest.WantErr(t, l.Extend(t.Context(), 51*time.Second), nil)
-	redistest.Eventually(t, "the log says that this is longer than a master that forgot is silent", func() bool {
+	redistest.Eventually(t, "the long-lock warning is logged", func() bool {
 		return strings.Contains(log.String(), "lasts=51s maxTTL=50s")
 	})
 	locktest.ReleaseBackground(t, l)
@@ -44,7 +44,7 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 		t.Errorf("the key b has a TTL of %v", ttl)
 	}
 
-	t.Setenv("REDLOCK_KEY_PREFIX", "") // as some pods of a fleet may have it where others have none
+	t.Setenv("REDLOCK_KEY_PREFIX", "") // empty must mean the same as unset
 	usual, err := redlock.OpenEnv()
 	locktest.WantErr(t, err, nil)
 	defer usual.Close()
@@ -52,7 +52,7 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	lives("lock:c")
 }
 
-// Certificates are renewed while a service runs: the next connection shows the new one.
+// After a certificate rotation, the next connection presents the new certificate.
 func TestOpenEnv_ReloadsCertificate(t *testing.T) {
 	server, addr, cert, key := redistest.StartTLS(t)
 	for name, value := range map[string]string{"NODES": "rediss://" + addr, "TLS_CA": cert, "TLS_CERT": cert + ".own", "TLS_KEY": key + ".own"} {
@@ -65,7 +65,7 @@ func TestOpenEnv_ReloadsCertificate(t *testing.T) {
 			locktest.WantErr(t, os.WriteFile(to, text, 0o600), nil)
 		}
 	}
-	install(redistest.Certificate(t)) // which the server does not know
+	install(redistest.Certificate(t)) // not trusted by the server
 	c, err := redlock.OpenEnv(locktest.WithRedisTimeout)
 	locktest.WantErr(t, err, nil)
 	defer c.Close()

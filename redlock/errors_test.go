@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// I7: whatever fails can be told from everything else by errors.Is.
+// I7: errors.Is distinguishes every kind of failure.
 func TestError_MatchesExactlyItsClasses(t *testing.T) {
 	for _, s := range errorCases() {
 		t.Run(s.name, func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestError_MatchesExactlyItsClasses(t *testing.T) {
 				}
 				for name, class := range errorClasses {
 					if name == "node" && !want[name] {
-						continue // what a minority said may be told
+						continue // a minority's error may be included
 					}
 					if errors.Is(err, class) != want[name] {
 						t.Errorf("%v: matches %q: %v", err, name, !want[name])
@@ -40,7 +40,7 @@ func TestError_MatchesExactlyItsClasses(t *testing.T) {
 					t.Errorf("op %q of %q, want %q of %q", e.Op, e.Name, s.op, wantName)
 				}
 				if !strings.Contains(err.Error(), s.op) {
-					t.Errorf("%v does not say what was tried", err)
+					t.Errorf("%v does not name the operation", err)
 				}
 			})
 		})
@@ -69,10 +69,10 @@ func TestError_ListsVotesInOrder(t *testing.T) {
 			}
 		}
 		if !errors.Is(e.Votes[1].Err, locktest.ErrReplyLost) || !errors.Is(err, locktest.ErrReplyLost) {
-			t.Errorf("%v hides the error of n2", err)
+			t.Errorf("%v does not wrap the error of n2", err)
 		}
 		if strings.Contains(fmt.Sprintf("%v %+v", err, e.Votes), "the-holders-secret") {
-			t.Errorf("%v shows the holder", err)
+			t.Errorf("%v exposes the holder", err)
 		}
 	})
 }
@@ -85,14 +85,14 @@ func TestError_UnwrapsNodeErrors(t *testing.T) {
 		_, err := c.Mutex("a").TryAcquire(t.Context())
 		var d *codedError
 		if !errors.As(err, &d) || d.code != 7 {
-			t.Errorf("%v hides the error of a node", err)
+			t.Errorf("%v does not wrap the node's error", err)
 		}
 	})
 }
 
 func TestError_PermanentFailsFast(t *testing.T) {
 	denied := locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
-	t.Run("from a majority", func(t *testing.T) {
+	t.Run("majority fails fast", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			c := cl.Client()
 			c.Links[0].Inject(denied)
@@ -108,7 +108,7 @@ func TestError_PermanentFailsFast(t *testing.T) {
 			cl.WantFree()
 		})
 	})
-	t.Run("from a minority it is a detail", func(t *testing.T) {
+	t.Run("minority is tolerated", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			c := cl.Client()
 			c.Links[0].Inject(denied)
@@ -117,7 +117,7 @@ func TestError_PermanentFailsFast(t *testing.T) {
 			locktest.Release(t, l)
 		})
 	})
-	t.Run("from one, and an outage of another, is waited for", func(t *testing.T) {
+	t.Run("minority plus outage is retried", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			cl.Options = locktest.Unguarded
 			c := cl.Client()
@@ -129,7 +129,7 @@ func TestError_PermanentFailsFast(t *testing.T) {
 	})
 }
 
-// Whoever is refused reads who has the lock, but nothing by which it could be released.
+// The ID would allow the reader to release the lock.
 func TestError_NamesHolderWithoutID(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -141,7 +141,7 @@ func TestError_NamesHolderWithoutID(t *testing.T) {
 				t.Errorf("%v, want %q", err, want)
 			}
 			if strings.Contains(err.Error(), lease.Holder()) {
-				t.Errorf("the error tells the holder's id: %v", err)
+				t.Errorf("the error exposes the holder ID: %v", err)
 			}
 			locktest.Release(t, lease)
 		}
@@ -171,11 +171,11 @@ func TestError_LeaseLossNamesOutage(t *testing.T) {
 			locktest.WantErr(t, err, redlock.ErrNoQuorum)
 			var e *redlock.Error
 			if !errors.As(err, &e) || len(e.Votes) != 3 || e.Votes[0].Err == nil || e.Votes[1].Err == nil {
-				t.Errorf("%s: it does not have the nodes' answers: %v", what, err)
+				t.Errorf("%s: the error lacks the votes: %v", what, err)
 			}
 			for _, want := range []string{"its time ran out", "extensions had failed", "n1: unknown, connection refused", "n2: unknown, no answer within"} {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%s: %v does not say %q", what, err, want)
+					t.Errorf("%s: %v does not contain %q", what, err, want)
 				}
 			}
 		}
@@ -185,7 +185,7 @@ func TestError_LeaseLossNamesOutage(t *testing.T) {
 	})
 }
 
-// Whoever waits in vain reads who has the lock, also where others wait before it, or have it too.
+// The error names a holder even if other waiters are ahead or the lock is shared.
 func TestError_NamesHolderOfContendedLock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		web, other := cl.Client(redlock.WithLabel("web-3")), cl.Client(redlock.WithLabel("web-4"))
@@ -214,7 +214,7 @@ func TestError_NamesHolderOfContendedLock(t *testing.T) {
 			}
 			for range 3 {
 				if err := <-errs; !errors.Is(err, redlock.ErrNotAcquired) || !strings.Contains(err.Error(), tt.want) {
-					t.Errorf("%s: %v does not say %q", name, err, tt.want)
+					t.Errorf("%s: %v does not contain %q", name, err, tt.want)
 				}
 			}
 		}
@@ -222,7 +222,7 @@ func TestError_NamesHolderOfContendedLock(t *testing.T) {
 		locktest.Acquire(t, readers)
 		locktest.Acquire(t, readers)
 		if _, err := other.RWMutex("read").Writer().TryAcquire(t.Context()); !strings.Contains(err.Error(), "held by web-5 and others for") {
-			t.Errorf("who wants to write reads %v", err)
+			t.Errorf("writer's error: %v", err)
 		}
 	})
 }
@@ -238,17 +238,17 @@ func TestError_ShortForLargeGroup(t *testing.T) {
 		_, err := c.Group(names).TryAcquire(t.Context())
 		for _, want := range []string{`acquire "article-0000,article-0001,`, "more", `"article-0500" is held by`} {
 			if len(err.Error()) > 1000 || !strings.Contains(err.Error(), want) {
-				t.Errorf("%d bytes, which do not say %q: %.1000v", len(err.Error()), want, err)
+				t.Errorf("error of %d bytes, want it short and containing %q: %.1000v", len(err.Error()), want, err)
 			}
 		}
 		var e *redlock.Error
 		if !errors.As(err, &e) || e.Name != strings.Join(names, ",") {
-			t.Error("programs find other names in the error")
+			t.Error("the error's fields have the wrong names")
 		}
 	})
 }
 
-// classes are all that an error can be told apart by.
+// errorClasses lists the sentinels that callers can match.
 var errorClasses = map[string]error{
 	"not acquired": redlock.ErrNotAcquired,
 	"no quorum":    redlock.ErrNoQuorum,
@@ -264,7 +264,7 @@ var errorClasses = map[string]error{
 	"node":         locktest.ErrReplyLost,
 }
 
-// situation is one way to fail, and all classes that its error matches.
+// An errorCase is a failure scenario and the classes that its error matches.
 type errorCase struct {
 	name string
 	op   string
@@ -306,29 +306,29 @@ func errorCases() []errorCase {
 			c.Links[1].Inject(broken)
 			return try(t, c)
 		}, []string{"no quorum", "node"}},
-		{"wait over, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+		{"wait expired, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			return wait(t.Context(), c, redlock.WithWait(time.Second))
 		}, []string{"not acquired", "wait"}},
-		{"wait over, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+		{"wait expired, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
 			c.Inject(broken)
 			return wait(t.Context(), c, redlock.WithWait(time.Second))
 		}, []string{"no quorum", "wait", "node"}},
-		{"attempts used up, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+		{"attempts exhausted, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			return wait(t.Context(), c, once)
 		}, []string{"not acquired", "attempts"}},
-		{"attempts used up, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
+		{"attempts exhausted, outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error {
 			c.Inject(broken)
 			return wait(t.Context(), c, once)
 		}, []string{"no quorum", "attempts", "node"}},
-		{"cancelled, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+		{"canceled, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(time.Second, cancel)
 			return wait(ctx, c)
 		}, []string{"not acquired", "canceled"}},
-		{"cancelled with a cause, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
+		{"canceled with a cause, held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			time.AfterFunc(time.Second, func() { cancel(errCause) })

@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Each kind of a queue's keys vanishes, on all nodes, while the lock is held: all who wait are served, in order.
+// Each kind of queue key is evicted from all nodes while the lock is held.
 func TestEviction_KeepsWaiterOrder(t *testing.T) {
 	for _, kind := range []string{"fair", "fair group"} {
 		t.Run(kind, func(t *testing.T) {
@@ -37,14 +37,14 @@ func TestEviction_KeepsWaiterOrder(t *testing.T) {
 				wg.Wait()
 				chk.WantOrder(12)
 				if d := time.Since(start); d > 1500*ms {
-					t.Errorf("12 hand-offs took %v", d)
+					t.Errorf("12 handoffs took %v", d)
 				}
 			})
 		})
 	}
 }
 
-// Keys of the queue, of any kind, are evicted by chance on one node: no error, no stall.
+// Random evictions of queue keys on one node cause neither errors nor stalls.
 func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 	t.Parallel()
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -88,7 +88,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 	})
 }
 
-// One key of a semaphore or a read-write lock vanishes on one node at a time: the leases hold, are mended, and end cleanly.
+// One key of a semaphore or read-write lock is evicted from one node at a time.
 func TestEviction_PartialLockIsRepaired(t *testing.T) {
 	permit := func(c *redlock.Client) redlock.Locker { return c.Semaphore("a", 3) }
 	reader := func(c *redlock.Client) redlock.Locker { return c.RWMutex("a").Reader() }
@@ -132,7 +132,7 @@ func TestEviction_PartialLockIsRepaired(t *testing.T) {
 	}
 }
 
-// suffixes are the endings of all keys but locks and counters.
+// queueKeySuffixes returns the suffixes of all keys other than locks and counters.
 func queueKeySuffixes(nodes []*memnode.Node) (found []string) {
 	for _, n := range nodes {
 		for _, key := range n.Keys() {

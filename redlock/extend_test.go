@@ -50,7 +50,7 @@ func TestExtend_ShorterTTLKeepsKeyExpiry(t *testing.T) {
 		locktest.WantHeld(t, l, locktest.Validity(time.Second))
 		for _, n := range cl.Nodes {
 			if d := locktest.LockTTL(t, n, "a"); d != ttl {
-				t.Errorf("%s keeps the lock for %v, it had promised %v", n, d, ttl)
+				t.Errorf("%s: key TTL %v, want %v", n, d, ttl)
 			}
 		}
 		time.Sleep(locktest.Validity(time.Second))
@@ -84,7 +84,7 @@ func TestExtend_FailsAfterLeaseEnds(t *testing.T) {
 				l := locktest.Acquire(t, c.Mutex("a"))
 				test.end(t, cl, c, l)
 				locktest.WantErr(t, l.Extend(t.Context(), ttl), test.want)
-				locktest.WantErr(t, l.Extend(t.Context(), ttl), test.want) // a loss stays one
+				locktest.WantErr(t, l.Extend(t.Context(), ttl), test.want) // the loss is permanent
 				locktest.WantEnded(t, l, test.want)
 				time.Sleep(locktest.NodeTimeout)
 				cl.WantFree()
@@ -102,7 +102,7 @@ func TestExtend_PreservesNewHolder(t *testing.T) {
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		for _, n := range cl.Nodes {
 			if d := locktest.LockTTL(t, n, "a"); d != ttl || !locktest.HasLock(t, n, "a", thief.Holder()) {
-				t.Errorf("%s: the thief's key was touched, %v left", n, d)
+				t.Errorf("%s: the new holder's key was modified, TTL %v", n, d)
 			}
 		}
 	})
@@ -139,7 +139,7 @@ func TestExtend_MaxDurationDoesNotOverflow(t *testing.T) {
 func TestExtend_RetriesTransientFailures(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // that is a loss
+			continue // a wipe loses the lease
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -179,7 +179,7 @@ func TestExtend_StopsAtLeaseExpiry(t *testing.T) {
 				synctest.Wait()
 				locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 				if l.Until().After(until) {
-					t.Error("a failure moved the deadline to a later time")
+					t.Error("a failed extension advanced the deadline")
 				}
 				if n := len(c.Sent(node.Extend)); n > 200 {
 					t.Errorf("%d rounds in ten seconds", n)
@@ -252,7 +252,7 @@ func TestExtend_RepairsMinority(t *testing.T) {
 					t.Errorf("%s was not repaired", n)
 				}
 			}
-			// Now another minority may forget, and the lease and its tokens survive that.
+			// The lease and the token order now survive data loss on a different minority.
 			locktest.Wipe(cl.Nodes[size-len(cl.Minority()):])
 			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 			locktest.WantErr(t, l.Verify(t.Context()), nil)
@@ -273,12 +273,12 @@ func TestExtend_RepairPreservesOtherHolder(t *testing.T) {
 		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
 		synctest.Wait()
 		if !locktest.HasLock(t, cl.Nodes[0], "a", "foreign") {
-			t.Error("a repair took the lock from its holder")
+			t.Error("the repair overwrote another holder")
 		}
 	})
 }
 
-// A node that stood still while it should have been repaired must not keep the lock after the release.
+// A node that was frozen during the repair must not keep the lock after the release.
 func TestExtend_LateRepairDoesNotOutliveRelease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -335,7 +335,7 @@ func TestExtend_FailsIfRoundOutlastsTTL(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := l.Extend(ctx, time.Second); err == nil {
-			t.Error("an extension of one second that took two succeeded")
+			t.Error("a 1 s extension succeeded after a 2 s round")
 		}
 		if v := l.Validity(); v != 0 && v > locktest.Validity(time.Hour) {
 			t.Errorf("validity %v", v)
@@ -371,7 +371,7 @@ func TestExtend_RacesWithRelease(t *testing.T) {
 	}
 }
 
-// The observers were given the error of the last try. What Extend returns says more, and is another one.
+// Observers hold the last attempt's error, so Extend must add its details to a copy.
 func TestExtend_DoesNotMutateObservedError(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
@@ -390,7 +390,7 @@ func TestExtend_DoesNotMutateObservedError(t *testing.T) {
 	})
 }
 
-// A short extension that follows a longer one, whose answers were lost, must not make the keys end before the lease.
+// A short extension after a long one with lost replies must not make the keys expire before the lease.
 func TestExtend_ShortAfterUnconfirmedLong(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -417,13 +417,13 @@ func TestExtend_ShortAfterUnconfirmedLong(t *testing.T) {
 			}
 		}
 		if live < 2 && l.Validity() > 0 {
-			t.Fatalf("trusted for %v more, and on %d of 3 nodes", trusted, live)
+			t.Fatalf("valid for %v, but stored on %d of 3 nodes", trusted, live)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// EXT: a node that lost its keys gets them back, while a majority still confirms; so a second loss does no harm.
+// A node's keys are restored while a majority still confirms the lease, so a second data loss is harmless.
 func TestExtend_RepairsRestartedNodes(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -448,7 +448,7 @@ func TestExtend_NoRepairAfterMajorityLoss(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers)
 	locktest.WarmUp(t, c, servers)
-	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(false)), servers) // no extension comes between the two
+	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(false)), servers) // no repair between the two losses
 	servers[0].DB.FlushAll(context.Background())
 	servers[1].DB.FlushAll(context.Background())
 	locktest.WantErr(t, l.Extend(context.Background(), time.Minute), redlock.ErrLeaseLost)

@@ -25,8 +25,8 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// A minority fails while callers are busy, and locks are held on it: all goes on, and nothing is left (I5, I6). What it
-// costs, make bench tells.
+// I5 and I6: a minority that stores locks fails under load. Callers proceed and no keys leak. "make bench" measures the
+// cost.
 func TestFailure_TwoOfFiveMastersUnderLoad(t *testing.T) {
 	t.Parallel()
 	for name, start := range failures {
@@ -35,7 +35,7 @@ func TestFailure_TwoOfFiveMastersUnderLoad(t *testing.T) {
 			servers, fail, heal := start(t)
 			c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
 			locktest.WarmUp(t, c, servers)
-			var before, after sync.WaitGroup // a caller's first pairs, and all
+			var before, after sync.WaitGroup // each caller's first cycles, and all of them
 			failed := make(chan struct{})
 			for i := range 8 {
 				m := c.Mutex(fmt.Sprint("load", i))
@@ -76,10 +76,10 @@ func TestFailure_HungMajorityIsOutage(t *testing.T) {
 	defer servers[1].Thaw()
 	_, err := c.Mutex("x").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
-	redistest.Eventually(t, "the vote of the live node is withdrawn", func() bool { return len(servers[2].Keys("lock:x")) == 0 })
+	redistest.Eventually(t, "the live node's grant is rolled back", func() bool { return len(servers[2].Keys("lock:x")) == 0 })
 }
 
-// Answers that no retry can mend are told at once, not after the whole wait, and are not taken for contention.
+// Permanent errors end the wait immediately and are not mistaken for contention.
 func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -107,7 +107,7 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 			}
 			return urls, servers
 		}},
-		{"no right to run scripts", "NOPERM", func(t *testing.T) ([]string, []*redistest.Server) {
+		{"no script permission", "NOPERM", func(t *testing.T) ([]string, []*redistest.Server) {
 			servers := redistest.Start(t, 3)
 			var urls []string
 			for _, s := range servers {
@@ -116,7 +116,7 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 			}
 			return urls, servers
 		}},
-		{"a key of another type", "WRONGTYPE", func(t *testing.T) ([]string, []*redistest.Server) {
+		{"wrong key type", "WRONGTYPE", func(t *testing.T) ([]string, []*redistest.Server) {
 			servers := redistest.Start(t, 3)
 			for _, s := range servers[:2] {
 				s.DB.LPush(t.Context(), "lock:x", "1")
@@ -131,10 +131,10 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, redlock.ErrWaitExpired, context.DeadlineExceeded)
 			var fromRedis redis.Error
 			if !errors.As(err, &fromRedis) || !strings.Contains(err.Error(), tt.code) {
-				t.Errorf("the nodes' answer %s is not in %v", tt.code, err)
+				t.Errorf("reply %s is missing from %v", tt.code, err)
 			}
 			if strings.Contains(err.Error(), "hunter2") {
-				t.Errorf("a password in %v", err)
+				t.Errorf("password exposed in %v", err)
 			}
 			for _, s := range seen {
 				locktest.AwaitNoLeaks(t, []*redistest.Server{s})
@@ -155,11 +155,11 @@ func TestFailure_PermanentOnMinorityIsTolerated(t *testing.T) {
 	}
 	locktest.ReleaseBackground(t, l)
 	if n := servers[0].DB.LLen(t.Context(), "lock:x").Val(); n != 1 {
-		t.Errorf("the foreign key was touched")
+		t.Errorf("the foreign key was modified")
 	}
 }
 
-// Without memory nothing new is locked, but what is held goes on, and ends as it should.
+// Masters that are out of memory grant no new locks, but still extend and release held ones.
 func TestFailure_LeasesSurviveOutOfMemory(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -180,7 +180,7 @@ func TestFailure_LeasesSurviveOutOfMemory(t *testing.T) {
 	_, err := c.Mutex("new").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrNoQuorum)
 	for name, l := range leases {
-		for _, ttl := range []time.Duration{time.Minute, 50 * time.Second} { // more than is left, and less
+		for _, ttl := range []time.Duration{time.Minute, 50 * time.Second} { // above and below the remaining TTL
 			if err := l.Extend(t.Context(), ttl); err != nil {
 				t.Errorf("%s: extended by %v: %v", name, ttl, err)
 			}
@@ -191,7 +191,7 @@ func TestFailure_LeasesSurviveOutOfMemory(t *testing.T) {
 	}
 }
 
-// Servers that say "not now" are an outage. It ends without anybody doing anything, and leaves nothing behind.
+// Transient server errors are an outage. The client recovers by itself and leaks no keys.
 func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 	t.Parallel()
 	config := func(s *redistest.Server, key, value string) { s.DB.ConfigSet(context.Background(), key, value) }
@@ -223,7 +223,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 		t.Run(tt.code, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 3, "--enable-protected-configs yes")
-			c := locktest.Open(t, servers, redlock.WithRestartGuard(false)) // who was a replica may have forgotten
+			c := locktest.Open(t, servers, redlock.WithRestartGuard(false)) // a former replica would be quarantined
 			locktest.WarmUp(t, c, servers)
 			held := locktest.AcquireBackground(t, c.Mutex("held", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)))
 			for _, s := range servers[:2] {
@@ -232,7 +232,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			_, err := c.Mutex("x").TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
 			if !strings.Contains(err.Error(), tt.code) {
-				t.Errorf("the servers' answer is not in %v", err)
+				t.Errorf("the servers' reply is missing from %v", err)
 			}
 			time.Sleep(300 * time.Millisecond) // extensions fail
 			extended := held.Until()
@@ -242,7 +242,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
 			redistest.Eventually(t, "the lease is extended again", func() bool { return held.Until().After(extended) })
 			if err := held.Verify(t.Context()); err != nil {
-				t.Errorf("one passing fault ended the lease: %v", err)
+				t.Errorf("a transient fault ended the lease: %v", err)
 			}
 			locktest.ReleaseBackground(t, held)
 			locktest.AwaitNoLocks(t, servers)
@@ -250,7 +250,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 	}
 }
 
-// Whatever error a server answers with, it is told by name, nothing panics, and no error is a grant.
+// Every error reply is reported, and none causes a panic or counts as a grant.
 func TestFailure_ReportsEveryServerError(t *testing.T) {
 	t.Parallel()
 	var clients sync.WaitGroup
@@ -260,13 +260,13 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 	} {
 		c := locktest.OpenURLs(t, []string{"redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply)})
 		clients.Go(func() {
-			defer c.Close() // takes a while, as what it withdraws is never answered
+			defer c.Close() // slow, because the rollback is never acknowledged
 			_, err := c.Mutex("x").TryAcquire(t.Context())
 			if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrNotAcquired) {
 				t.Errorf("reply %q: %v", reply, err)
 			}
 			if text, isError := strings.CutPrefix(reply, "-"); isError && !strings.Contains(err.Error(), strings.Fields(text)[0]) {
-				t.Errorf("reply %q is not told in %v", reply, err)
+				t.Errorf("reply %q is missing from %v", reply, err)
 			}
 		})
 	}
@@ -303,8 +303,7 @@ func TestFailure_WrongPasswordLeaksNoConnection(t *testing.T) {
 	redistest.Eventually(t, "few connections are open", func() bool { return strings.Count(eye.ClientList(t.Context()).Val(), "\n") <= 5 })
 }
 
-// What becomes of a master the client's own log tells, and not go-redis on stderr. This test is not parallel: the logger hears
-// all clients.
+// Failures belong in the client's log, not on stderr. The test is not parallel because the go-redis logger is global.
 func TestFailure_NotLoggedByGoRedis(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	var said goRedisLogger
@@ -317,7 +316,7 @@ func TestFailure_NotLoggedByGoRedis(t *testing.T) {
 	for _, s := range servers[:2] {
 		s.Kill()
 	}
-	redistest.Eventually(t, "the log tells of the outage", func() bool {
+	redistest.Eventually(t, "the outage is logged", func() bool {
 		_, err := c.Mutex("y").TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		return strings.Contains(log.String(), "no quorum: nothing can be locked")
@@ -327,19 +326,19 @@ func TestFailure_NotLoggedByGoRedis(t *testing.T) {
 		s.Restart()
 		s.WaitUp()
 	}
-	redistest.Eventually(t, "the log tells of its end", func() bool {
+	redistest.Eventually(t, "the recovery is logged", func() bool {
 		_, _ = c.Mutex("y").TryAcquire(t.Context())
 		return strings.Contains(log.String(), "there is a quorum again")
 	})
 	if said.String() != "" {
-		t.Errorf("go-redis says %q", said.String())
+		t.Errorf("go-redis logged %q", said.String())
 	}
 }
 
-// harm is done to a master, or mended.
+// A serverAction injects or heals a fault.
 type serverAction = func(s *redistest.Server)
 
-// failures start five masters, and say how one of them fails and how it comes back.
+// Each entry of failures starts five masters and returns the actions that fail and heal one.
 var failures = map[string]func(t *testing.T) (servers []*redistest.Server, fail, heal serverAction){
 	"frozen": func(t *testing.T) ([]*redistest.Server, serverAction, serverAction) {
 		t.Helper()
@@ -363,7 +362,7 @@ func serversInNamespace(t *testing.T) (servers []*redistest.Server, cut, heal se
 	if os.Geteuid() != 0 {
 		t.Skip("run as root to test lost packets in a network namespace")
 	}
-	// A namespace goes on existing for a while after its end: every one has names of its own.
+	// Namespaces are deleted asynchronously, so names must be unique.
 	nth := int(namespaces.Add(1))
 	ns, veth := fmt.Sprintf("redlock%d-%d", os.Getpid(), nth), fmt.Sprintf("rl%d-%d", os.Getpid()%100000, nth)
 	subnet := fmt.Sprintf("10.213.%d.", (os.Getpid()*5+nth)%250)
@@ -460,7 +459,7 @@ func readCommand(r *bufio.Reader) (name string, err error) {
 	return name, err
 }
 
-// spy is a logger of go-redis, which has one for the whole process.
+// goRedisLogger captures the process-wide log of go-redis.
 type goRedisLogger struct{ locktest.Log }
 
 func (s *goRedisLogger) Printf(_ context.Context, format string, args ...any) {

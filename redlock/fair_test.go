@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Whoever shares a name gets it in the order of arrival, groups and single locks alike, whatever the clocks say.
+// Groups and mutexes that share a name are served in arrival order, regardless of clock skew.
 func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 	t.Parallel()
 	for name, trouble := range map[string]func(cl *locktest.Cluster){
@@ -57,7 +57,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 	}
 }
 
-// A fair group does not starve beside two streams of fair single locks, one on each of its names.
+// Each member of the group has its own steady stream of fair mutex callers.
 func TestFair_GroupDoesNotStarve(t *testing.T) {
 	for _, fair := range []bool{true, false} {
 		t.Run(fmt.Sprint(fair), func(t *testing.T) {
@@ -91,8 +91,8 @@ func TestFair_GroupDoesNotStarve(t *testing.T) {
 	}
 }
 
-// However many died while they waited, their tickets end together after one heartbeat TTL, and the living notice it by their
-// next heartbeat. They are served in their order.
+// The tickets of all crashed waiters expire within one heartbeat TTL. The survivors notice at their next heartbeat and
+// keep their order.
 func TestFair_SkipsDeadWaiters(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"fair", "fair group", "one permit", "writer"} {
@@ -112,7 +112,7 @@ func TestFair_SkipsDeadWaiters(t *testing.T) {
 						dying = append(dying, c)
 						dead.Go(func() {
 							if l, err := lk.Acquire(ctx); err == nil {
-								t.Error("a dead client got it: ", l.Holder())
+								t.Error("a crashed client acquired the lock: ", l.Holder())
 							}
 						})
 					}
@@ -125,8 +125,8 @@ func TestFair_SkipsDeadWaiters(t *testing.T) {
 				locktest.Release(t, l)
 				wg.Wait()
 				chk.WantOrder(20)
-				if d := time.Since(start); d > 3200*ms { // the heartbeat of the dead, and 5 ms for each of the living
-					t.Errorf("20 living among 40 dead were done after %v", d)
+				if d := time.Since(start); d > 3200*ms { // one heartbeat TTL plus 5 ms per survivor
+					t.Errorf("20 live waiters among 40 crashed ones took %v", d)
 				}
 				cancel()
 				dead.Wait()
@@ -146,7 +146,7 @@ func TestFair_PositionsStartAtOne(t *testing.T) {
 					}
 					l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client))
 					if p := l.Position(); p != 0 {
-						t.Errorf("position %d of who did not wait", p)
+						t.Errorf("position %d for a caller that did not wait", p)
 					}
 					var wg sync.WaitGroup
 					for i := range 12 {
@@ -168,7 +168,7 @@ func TestFair_PositionsStartAtOne(t *testing.T) {
 	}
 }
 
-// The minimum hold keeps the first in line out too, and when it ends the first comes in at once.
+// The head of the queue acquires as soon as the minimum hold ends, but no earlier.
 func TestFair_MinHoldKeepsOrder(t *testing.T) {
 	for _, kind := range []string{"mutex", "fair", "group", "fair group"} {
 		t.Run(kind, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestFair_MinHoldKeepsOrder(t *testing.T) {
 				wg.Wait()
 				for i := 1; i < len(chk.Grants); i++ {
 					if d := chk.Grants[i].At.Sub(chk.Grants[i-1].At); d < 500*ms-ms || d > 800*ms {
-						t.Errorf("%d came %v after %d, whose minimum is 500 ms", chk.Grants[i].ID, d, chk.Grants[i-1].ID)
+						t.Errorf("%d acquired %v after %d, whose minimum hold is 500 ms", chk.Grants[i].ID, d, chk.Grants[i-1].ID)
 					}
 				}
 				if kind != "mutex" && kind != "group" {
@@ -195,7 +195,7 @@ func TestFair_MinHoldKeepsOrder(t *testing.T) {
 	}
 }
 
-// An eager stream of unfair callers and tries comes between, but the fair ones keep their order and get in.
+// Unfair callers may barge, but must neither reorder nor starve the fair ones.
 func TestFair_KeepsOrderAmongUnfairCallers(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		chk := locktest.NewChecker(t, 0)
@@ -244,8 +244,8 @@ func TestFair_KeepsOrderAmongUnfairCallers(t *testing.T) {
 	})
 }
 
-// A master that grants an attempt removes its ticket. If the attempt is lost, the ticket comes back with its number: whoever joined
-// in between must have a higher one, although another master's clock is ahead.
+// A grant removes the ticket, and a rollback restores it with its old number. A waiter that joins in between must get a
+// higher number, even if another master's clock is ahead.
 func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Nodes[1].ClockStep(10 * time.Second)
@@ -266,22 +266,22 @@ func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
 		}
 		first.Links[2].Inject(locktest.Disconnect)
 		go wait("first", first)
-		time.Sleep(2500 * ms) // its place is settled
+		time.Sleep(2500 * ms) // its position is settled
 		first.Links[1].Inject(far(30 * ms))
 		second.Links[1].Inject(far(30 * ms))
 		holder.Links[1].Inject(far(90 * ms))
 		holder.Links[2].Inject(far(90 * ms))
 		go func() { _ = held.Release(context.Background()) }()
-		time.Sleep(15 * ms) // one master has granted the first, and the others have not answered
+		time.Sleep(15 * ms) // one master has granted; the other replies are in flight
 		go wait("second", second)
 		if got := <-order; got != "first" {
-			t.Errorf("the %s gets the lock, and the first has waited for 2.5 s longer", got)
+			t.Errorf("the %s acquired, although the first waited 2.5 s longer", got)
 		}
 		<-order
 	})
 }
 
-// One node at a time fails, in any way: the order of fair tickets stays.
+// One node at a time fails in a random way.
 func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
@@ -315,7 +315,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 	}
 }
 
-// Messages of one node get lost and late one by one, by chance, for each client another node.
+// Each client has random loss and delay on its link to a different node.
 func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 	for _, kind := range locktest.FairKinds {
 		t.Run(kind, func(t *testing.T) {
@@ -356,7 +356,6 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 	}
 }
 
-// Who tries never passes a fair waiter.
 func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
 	for _, kind := range locktest.FairKinds {
@@ -391,7 +390,7 @@ func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 							mu.Unlock()
 							if l, err := lk.TryAcquire(ctx); err == nil {
 								if before > 0 {
-									t.Errorf("a try passed %d waiters", before)
+									t.Errorf("TryAcquire bypassed %d waiters", before)
 								}
 								locktest.Release(t, l)
 							}
@@ -411,7 +410,7 @@ func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 	}
 }
 
-// some is a mutex or a group of one to three of the names, by chance.
+// randomLocker returns a mutex or a group of up to three random names.
 func randomLocker(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redlock.Locker {
 	names := []string{"a", "b", "c", "d"}
 	rnd.Shuffle(4, func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -421,7 +420,7 @@ func randomLocker(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redloc
 	return c.Mutex(names[0], o...)
 }
 
-// adversity makes one master at a time fail, never by forgetting, each trouble followed by a pause.
+// injectTransientFaults fails one master at a time without data loss, pausing for rest after each fault.
 func injectTransientFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, rest time.Duration) {
 	for ctx.Err() == nil {
 		i := rnd.IntN(len(cl.Nodes))

@@ -16,7 +16,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// From the moment at which somebody has the lock, its guard refuses whoever had it before.
+// By the time Acquire returns, the guard rejects the previous holder.
 func TestFence_CheckedBeforeAcquireReturns(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		guard := fencing.NewMemoryGuard()
@@ -29,7 +29,7 @@ func TestFence_CheckedBeforeAcquireReturns(t *testing.T) {
 			next := locktest.Acquire(t, l)
 			for _, name := range next.Names() {
 				if err := guard.Check(t.Context(), name, late.Token()); !errors.Is(err, fencing.ErrStale) {
-					t.Errorf("%s: the guard lets the holder before write to %q: %v", what, name, err)
+					t.Errorf("%s: the guard accepts the previous holder of %q: %v", what, name, err)
 				}
 				locktest.WantErr(t, guard.Check(t.Context(), name, next.Token()), nil)
 			}
@@ -52,9 +52,9 @@ func TestFence_RejectedLeaseIsReleased(t *testing.T) {
 		{"it refuses", func(_ context.Context, name string, t fencing.Token) error {
 			return fmt.Errorf("%s %d: %w", name, t, fencing.ErrStale)
 		}, fencing.ErrStale},
-		{"it cannot be asked", func(context.Context, string, fencing.Token) error { return broken }, broken},
+		{"guard unavailable", func(context.Context, string, fencing.Token) error { return broken }, broken},
 		{"it hangs", func(ctx context.Context, _ string, _ fencing.Token) error { <-ctx.Done(); return ctx.Err() }, context.DeadlineExceeded},
-		{"it takes longer than the lease", func(context.Context, string, fencing.Token) error { time.Sleep(2 * ttl); return nil }, context.DeadlineExceeded},
+		{"check outlasts the lease", func(context.Context, string, fencing.Token) error { time.Sleep(2 * ttl); return nil }, context.DeadlineExceeded},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -102,7 +102,7 @@ func TestLead_RetriesFenceErrors(t *testing.T) {
 			}
 		})
 	})
-	t.Run("WithWait ends while the guard is asked", func(t *testing.T) {
+	t.Run("WithWait expires during the check", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			l := locktest.Acquire(t, cl.Client().Mutex("a"))
 			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })

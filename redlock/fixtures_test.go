@@ -30,7 +30,7 @@ var errBody = errors.New("the body's own")
 
 type ctxKey struct{}
 
-// crowd watches several names; a group is a claim of each.
+// groupChecker has a checker per name. A group's lease counts as a grant of each member.
 type groupChecker map[string]*locktest.Checker
 
 func (x groupChecker) granted(l *redlock.Lease, id int) {
@@ -66,7 +66,7 @@ func newGroupChecker(t *testing.T, seed uint64, names ...string) groupChecker {
 	return x
 }
 
-// slowly is a logger that takes its time.
+// slowHandler takes 10 ms per record.
 type slowHandler struct {
 	slog.Handler
 	lines int
@@ -80,7 +80,7 @@ func (s *slowHandler) Handle(context.Context, slog.Record) error {
 	return nil
 }
 
-// oneLease is a Locker that has one lease for everybody.
+// fixedLocker is a Locker that always returns the same lease.
 type fixedLocker struct{ lease *redlock.Lease }
 
 func (o fixedLocker) Acquire(context.Context) (*redlock.Lease, error) { return o.lease, nil }
@@ -92,7 +92,7 @@ var longTTL = redlock.WithTTL(10 * time.Minute)
 
 const forever = redlock.MaxDuration
 
-// inspector is every handle.
+// inspector is implemented by every lock handle.
 type inspector interface {
 	Inspect(ctx context.Context) (*redlock.Status, error)
 	ForceRelease(ctx context.Context, holder string) error
@@ -123,7 +123,7 @@ func (h hookedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
 
 func awaitLogLine(t *testing.T, log *locktest.Log, text string) {
 	t.Helper()
-	redistest.Eventually(t, "the log says: "+text, func() bool { return strings.Contains(log.String(), text) })
+	redistest.Eventually(t, "the log contains: "+text, func() bool { return strings.Contains(log.String(), text) })
 }
 
 func wantAcquireError(t *testing.T, l redlock.Locker, text string) {
@@ -150,7 +150,7 @@ func newWrapped(t *testing.T, servers []*redistest.Server, wrap func(net.Conn) n
 	return c
 }
 
-// startTLS starts a server that wants no certificate of its clients, and returns its address for TLS and who has signed its own.
+// startTLS starts a server that requires no client certificate, and returns its TLS address and root CAs.
 func startTLS(t *testing.T, args ...string) (s *redistest.Server, addr string, roots *x509.CertPool) {
 	t.Helper()
 	s, addr, cert, _ := redistest.StartTLS(t, append([]string{"--tls-auth-clients", "no"}, args...)...)
@@ -161,7 +161,7 @@ func startTLS(t *testing.T, args ...string) (s *redistest.Server, addr string, r
 	return s, addr, roots
 }
 
-// hangUp starts a server that says one thing to everybody, and hangs up.
+// startClosingServer starts a server that writes word to each connection and closes it.
 func startClosingServer(t *testing.T, word string) (addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

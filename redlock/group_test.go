@@ -49,7 +49,7 @@ func TestGroup_LocksAllNames(t *testing.T) {
 		locktest.Release(t, l)
 		cl.WantFree()
 		if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-			t.Errorf("left behind: %q", leaked)
+			t.Errorf("leaked keys: %q", leaked)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestGroup_LocksAllNames(t *testing.T) {
 func TestGroup_CostsSameAsMutex(t *testing.T) {
 	locktest.Run(t, 3, func(_ *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
-		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Mutex("a"))) // the first time, the nodes are checked
+		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Mutex("a"))) // the first acquire also checks the nodes
 		before := c.Links[0].Calls()
 		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Group([]string{"a", "b", "c"})))
 		if n := c.Links[0].Calls() - before; n != 2 {
@@ -96,7 +96,6 @@ func TestGroup_OverlappingAreExclusive(t *testing.T) {
 	})
 }
 
-// Whoever locks overlapping groups cannot deadlock, in whatever order they name the members.
 func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		names := []string{"a", "b", "c", "d"}
@@ -137,7 +136,7 @@ func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
 	})
 }
 
-// The counters of the members are apart: the token is above all of them, also on the next lease of each alone.
+// The members' counters differ. The group's token exceeds them all, and each member's next token exceeds the group's.
 func TestGroup_TokenExceedsMembers(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -178,7 +177,7 @@ func TestGroup_LossNamesMember(t *testing.T) {
 			t.Errorf("the cause does not name the member: %v", cause)
 		}
 		time.Sleep(locktest.NodeTimeout)
-		cl.WantFree() // of what was not lost, nothing is kept
+		cl.WantFree() // the remaining members are released
 	})
 }
 
@@ -187,7 +186,7 @@ func TestGroup_RepairedAsWhole(t *testing.T) {
 		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
 		locktest.DeleteMember(t, cl.Nodes[0], l, "b")
 		locktest.Wipe(cl.Nodes[1:2])
-		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost) // two of three nodes do not hold all
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost) // two of three nodes lack a member
 		cl.WantFree()
 	})
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -227,9 +226,9 @@ func TestGroup_InvalidNames(t *testing.T) {
 		g := c.Group(names)
 		names[0] = "z"
 		if l := locktest.Acquire(t, g); l.Name() != "a,b" {
-			t.Errorf("the handle changed with the caller's slice: %q", l.Name())
+			t.Errorf("the handle aliases the caller's slice: %q", l.Name())
 		}
-		l := locktest.Acquire(t, c.Mutex("a,b")) // no group
+		l := locktest.Acquire(t, c.Mutex("a,b")) // not a group
 		if len(l.Names()) != 1 {
 			t.Errorf("a name with a comma became %q", l.Names())
 		}
@@ -251,8 +250,8 @@ func TestGroup_ToleratesMinorityFailure(t *testing.T) {
 	}
 }
 
-// A waiter is called when an attempt is withdrawn by which it was refused. A group that waits for another of its names changes
-// nothing about that.
+// Rolling back an attempt wakes the waiter that it blocked, even if a group is queued for that name while blocked on
+// another.
 func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Minute)))
@@ -269,7 +268,7 @@ func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 			}
 			got <- time.Now()
 		}()
-		time.Sleep(1100 * ms) // it waits, and looks for itself seldom
+		time.Sleep(1100 * ms) // by now it polls rarely
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _, _ = group.Group([]string{"a", "z"}).Acquire(ctx) }()
@@ -278,8 +277,8 @@ func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 		for _, n := range cl.Nodes {
 			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{locktest.Keys(t, "z")}, Holder: attempt, Rollback: true})
 		}
-		if d := (<-got).Sub(free); d > 50*ms || waiter.Links[0].Messages.Load() == heard { // it may have polled by chance
-			t.Errorf("the lock was free for %v, and nobody woke its waiter", d)
+		if d := (<-got).Sub(free); d > 50*ms || waiter.Links[0].Messages.Load() == heard { // a poll may have coincided
+			t.Errorf("the lock was free for %v without a wakeup", d)
 		}
 	})
 }

@@ -41,7 +41,7 @@ func TestHealth_ReportsQuorum(t *testing.T) {
 		locktest.WantElapsed(t, 2*locktest.NodeTimeout, func() { _, err = c.Health(t.Context()) })
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		if want := "2 of 3 masters are needed (n1: unknown, connection refused; n2: unknown, no answer"; !strings.Contains(err.Error(), want) {
-			t.Errorf("%v does not say %q", err, want)
+			t.Errorf("%v does not contain %q", err, want)
 		}
 		cl.Nodes[1].Thaw()
 		_, err = c.Health(t.Context())
@@ -49,7 +49,7 @@ func TestHealth_ReportsQuorum(t *testing.T) {
 	})
 }
 
-// Masters that restarted empty answer, but nothing can be locked until they vote.
+// Masters that restarted empty reply, but cannot grant locks yet.
 func TestHealth_QuarantinedMastersDoNotCount(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.MaxTTL(time.Minute)
@@ -64,7 +64,7 @@ func TestHealth_QuarantinedMastersDoNotCount(t *testing.T) {
 		all, err := c.Health(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		if want := "n1: unknown, does not vote for another 59s"; !strings.Contains(err.Error(), want) {
-			t.Errorf("%v does not say %q", err, want)
+			t.Errorf("%v does not contain %q", err, want)
 		}
 		if all[0].Silent != 59*time.Second || all[2].Silent != 0 {
 			t.Errorf("%+v", all)
@@ -90,7 +90,7 @@ func TestHealth_UnusableClient(t *testing.T) {
 	})
 }
 
-// Whoever has only ever asked for their health knows as well that masters are not new.
+// A client that has only called Health must not mistake wiped masters for new ones.
 func TestHealth_RemembersKnownMasters(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.MaxTTL(time.Minute)

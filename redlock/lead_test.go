@@ -15,7 +15,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// What a function returns while it leads may be about other locks: Lead takes none of it for a loss of its own.
+// The function's error may concern other locks, so Lead must not mistake it for a loss of leadership.
 func TestLead_ReturnsFunctionResult(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client().Mutex("a")
@@ -30,7 +30,7 @@ func TestLead_ReturnsFunctionResult(t *testing.T) {
 				return want
 			})
 			if err != want { //nolint:errorlint // unchanged
-				t.Errorf("Lead returned %v, the function %v", err, want)
+				t.Errorf("Lead = %v, want %v", err, want)
 			}
 			cl.WantFree()
 		}
@@ -58,7 +58,7 @@ func TestLead_CampaignsAfterLoss(t *testing.T) {
 				runs, running := 0, false
 				err := redlock.Lead(t.Context(), cl.Client().Mutex("a", test.opts...), func(ctx context.Context) error {
 					if running {
-						t.Error("it runs twice at a time")
+						t.Error("two terms overlap")
 					}
 					running = true
 					defer func() { running = false }()
@@ -69,12 +69,12 @@ func TestLead_CampaignsAfterLoss(t *testing.T) {
 					test.lose(cl)
 					<-ctx.Done()
 					locktest.WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
-					time.Sleep(time.Minute) // it takes its time to end
+					time.Sleep(time.Minute) // slow to stop
 					return errors.New("what comes of a loss")
 				})
 				locktest.WantErr(t, err, errBody, redlock.ErrLeaseLost)
 				if runs != 4 {
-					t.Errorf("it led %d times", runs)
+					t.Errorf("led %d times", runs)
 				}
 				cl.WantFree()
 			})
@@ -82,7 +82,7 @@ func TestLead_CampaignsAfterLoss(t *testing.T) {
 	}
 }
 
-// The function notices by other means that somebody else leads, before its lease does.
+// The function notices the new leader before the lease does.
 func TestLead_CampaignsAfterLossOnRelease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.Unguarded
@@ -97,13 +97,13 @@ func TestLead_CampaignsAfterLossOnRelease(t *testing.T) {
 		})
 		locktest.WantErr(t, err, nil)
 		if runs != 2 {
-			t.Errorf("it led %d times", runs)
+			t.Errorf("led %d times", runs)
 		}
 	})
 }
 
-// Limits of the locker end a wait, and not the candidacy. There are pauses in between, which grow in an outage only: a lock that
-// is free must not wait for its next leader.
+// The locker's limits end one wait, not the campaign. The backoff between waits grows only during an outage, so that a
+// free lock gets a leader promptly.
 func TestLead_CampaignsAfterWaitLimit(t *testing.T) {
 	limits := map[string]redlock.Option{
 		"wait":     redlock.WithWait(50 * ms),
@@ -112,7 +112,7 @@ func TestLead_CampaignsAfterWaitLimit(t *testing.T) {
 	tests := map[string]struct {
 		begin       func(t *testing.T, cl *locktest.Cluster) (end func())
 		least, most int           // attempts in a minute
-		soon        time.Duration // it leads, once it can
+		soon        time.Duration // maximum delay once the lock is available
 	}{
 		"held": {func(t *testing.T, cl *locktest.Cluster) func() {
 			held := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
@@ -141,7 +141,7 @@ func TestLead_CampaignsAfterWaitLimit(t *testing.T) {
 						locktest.WantErr(t, redlock.Lead(t.Context(), c.Mutex("a", opt), locktest.Noop), nil)
 					})
 					if d < time.Minute || d > time.Minute+test.soon {
-						t.Errorf("it leads after %v", d)
+						t.Errorf("became leader after %v", d)
 					}
 				})
 			})
@@ -180,7 +180,7 @@ func TestLead_HonorsContext(t *testing.T) {
 	}
 }
 
-// The context may have ended because another lock was lost: that is no loss after which Lead could stand again.
+// The loss of an outer lease cancels the context, so Lead must not campaign again.
 func TestLead_EndsWithOuterLease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.Client().Mutex("inner", redlock.WithAutoExtend(true)))
@@ -207,7 +207,7 @@ func TestLead_ReturnsPermanentErrors(t *testing.T) {
 		"closed":         {"a", nil, redlock.ErrClosed, func(c *locktest.Client) { _ = c.Close() }},
 		"wrong password": {"a", redlock.WithWait(time.Hour), redlock.ErrNoQuorum, func(c *locktest.Client) { c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true))) }},
 		"refused token":  {"a", redlock.WithFence(rejectingGuard{}), redlock.ErrNotFenced, func(*locktest.Client) {}},
-		"its own lock":   {"outer", nil, redlock.ErrWouldDeadlock, func(*locktest.Client) {}},
+		"self-deadlock":  {"outer", nil, redlock.ErrWouldDeadlock, func(*locktest.Client) {}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -273,7 +273,7 @@ func TestLead_RetriesUnknownErrors(t *testing.T) {
 	})
 }
 
-// A leader that is cut off from most masters has stopped before the next one begins, and leads again when that one goes.
+// A partitioned leader stops before its successor starts, and leads again when the successor resigns.
 func TestLead_FailsOverOnPartition(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -324,7 +324,7 @@ func TestLead_FailsOverOnPartition(t *testing.T) {
 	locktest.AwaitNoLocks(t, servers)
 }
 
-// refusal is a guard that refuses everybody.
+// rejectingGuard rejects every token.
 type rejectingGuard struct{}
 
 func (rejectingGuard) Check(context.Context, string, fencing.Token) error { return fencing.ErrStale }

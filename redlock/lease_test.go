@@ -39,7 +39,7 @@ func TestLease_ConcurrentReadsWhileEnding(t *testing.T) {
 							err := l.Context().Err()
 							valid, until, cause := l.Validity(), l.Until(), context.Cause(l.Context())
 							if over && (valid != 0 || err == nil || cause == nil || until.After(time.Now())) {
-								t.Errorf("a lease that was over came back: %v, %v, %v", valid, err, cause)
+								t.Errorf("an ended lease became valid again: %v, %v, %v", valid, err, cause)
 							}
 							over = over || valid == 0 && err != nil
 							_, _, _, _ = l.Holder(), l.Token(), l.Names(), l.AutoExtending()
@@ -87,7 +87,7 @@ func TestLease_OutlivesChildContext(t *testing.T) {
 		l, err := cl.Client().Mutex("a").Acquire(context.WithValue(ctx, ctxKey{}, "kept"))
 		locktest.WantErr(t, err, nil)
 		if l.Context().Value(ctxKey{}) != "kept" {
-			t.Error("the values of the acquire's context are gone")
+			t.Error("the acquire context's values were dropped")
 		}
 		child, stop := context.WithCancel(l.Context())
 		stop()
@@ -121,12 +121,12 @@ func TestLease_UntilReportsEndTime(t *testing.T) {
 			t.Errorf("released after %v, want 1s", d)
 		}
 		if d := ran.Until().Sub(start); d != locktest.Validity(ttl) {
-			t.Errorf("ran out after %v, want %v", d, locktest.Validity(ttl))
+			t.Errorf("expired after %v, want %v", d, locktest.Validity(ttl))
 		}
 	})
 }
 
-// A later short extension whose answers are lost must not leave us trusting an older, longer one, nor the reverse.
+// Short and long extensions whose replies are lost must not inflate the validity, in either order.
 func TestLease_ValidityNeverExceedsQuorumTTL(t *testing.T) {
 	for seed := range uint64(30) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -145,14 +145,14 @@ func TestLease_ValidityNeverExceedsQuorumTTL(t *testing.T) {
 					return
 				}
 				if kept := quorumTTL(t, cl, l); l.Validity() >= kept {
-					t.Fatalf("seed %d: trusted for %v, a quorum keeps it for %v", seed, l.Validity(), kept)
+					t.Fatalf("seed %d: validity %v exceeds quorum TTL %v", seed, l.Validity(), kept)
 				}
 			}
 		})
 	}
 }
 
-// I4, with latencies, lost answers and extensions by hand and by itself.
+// I4 under latency, lost replies, and manual and automatic extensions.
 func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
 	for range 20 {
 		seed := rand.Uint64()
@@ -178,10 +178,10 @@ func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
 				}
 				time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
 				if v := l.Validity(); v > 0 && v >= quorumTTL(t, cl, l) {
-					t.Fatalf("seed %d: trusted for %v, a quorum keeps it for %v", seed, v, quorumTTL(t, cl, l))
+					t.Fatalf("seed %d: validity %v exceeds quorum TTL %v", seed, v, quorumTTL(t, cl, l))
 				}
 			}
-			time.Sleep(4 * locktest.NodeTimeout) // for what is under way
+			time.Sleep(4 * locktest.NodeTimeout) // drain the calls in flight
 		})
 	}
 }
@@ -197,7 +197,7 @@ func TestLease_SuspendDuringExtension(t *testing.T) {
 		time.AfterFunc(locktest.NodeTimeout/4, func() { clock.Advance(time.Minute) })
 		err := l.Extend(t.Context(), ttl)
 		if v := l.Validity(); v != 0 {
-			t.Errorf("validity %v after a minute's sleep", v)
+			t.Errorf("validity %v after a 1 min suspend", v)
 		}
 		if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
 			t.Errorf("the context ended after %v of running time", d)
@@ -207,12 +207,12 @@ func TestLease_SuspendDuringExtension(t *testing.T) {
 	})
 }
 
-// FromContext returns nil outside of Do. A Locker of somebody else's, or a struct literal in a test, may bring a Lease that nobody acquired.
+// FromContext returns nil outside Do, and a custom Locker or a test may produce a zero Lease.
 func TestLease_ZeroValue(t *testing.T) {
 	none, _ := redlock.FromContext(t.Context())
 	for what, l := range map[string]*redlock.Lease{"nil": none, "zero": {}} {
 		if l.Name() != "" || l.Names() != nil || l.Token() != 0 || l.Holder() != "" || l.Position() != 0 || l.Permit() != -1 || l.AutoExtending() || !l.Until().IsZero() {
-			t.Errorf("%s: it tells of a lock", what)
+			t.Errorf("%s: the lease describes a lock", what)
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		l.StopAutoExtend()
@@ -240,7 +240,7 @@ func TestLease_ExpiresWithoutRelease(t *testing.T) {
 			time.Sleep(d - time.Millisecond)
 			_, err := other.TryAcquire(t.Context())
 			if !errors.Is(err, redlock.ErrNotAcquired) {
-				t.Errorf("TTL %v, a millisecond before its end: %v", d, err)
+				t.Errorf("TTL %v, 1 ms before expiry: %v", d, err)
 			}
 			time.Sleep(2 * time.Millisecond)
 			locktest.Acquire(t, other)
@@ -269,7 +269,7 @@ func TestLease_SuspendEndsImmediately(t *testing.T) {
 			time.Sleep(time.Second)
 			clock.Advance(time.Hour)
 			if v := l.Validity(); v != 0 {
-				t.Errorf("validity %v after an hour's sleep", v)
+				t.Errorf("validity %v after a 1 h suspend", v)
 			}
 			if v := idle.Validity(); v != locktest.Validity(3*time.Hour)-time.Hour-time.Second && !extend {
 				t.Errorf("validity %v of the other lease", v)
@@ -280,7 +280,7 @@ func TestLease_SuspendEndsImmediately(t *testing.T) {
 			locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 			locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrLeaseLost)
 			locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
-			cl.WantLocks(3) // b's
+			cl.WantLocks(3) // only b remains
 		})
 	}
 }
@@ -351,7 +351,7 @@ func TestLease_HolderIDsAreUnique(t *testing.T) {
 	})
 }
 
-// keptByQuorum is how long a quorum of nodes still keeps the lease.
+// quorumTTL returns how much longer a quorum stores the lease.
 func quorumTTL(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) time.Duration {
 	t.Helper()
 	var kept []time.Duration

@@ -15,7 +15,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Each client is nearest to another master, so all masters see the callers in a different order.
+// Each client is nearest to a different master, so the masters see the callers in different orders.
 func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 	for name, lock := range map[string]func(c *locktest.Client) redlock.Locker{
 		"reader":    func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Reader() },
@@ -56,8 +56,7 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 	}
 }
 
-// More callers at once than the nodes can serve within the node timeout: they wait for each other, and a lease that is held
-// meanwhile goes on.
+// The burst exceeds what the nodes can serve within the node timeout. Callers queue, and held leases stay alive.
 func TestLoad_BurstFailsNoCaller(t *testing.T) {
 	const callers = 2000
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -76,7 +75,7 @@ func TestLoad_BurstFailsNoCaller(t *testing.T) {
 			t.Errorf("of %d callers some failed: %.500v", callers, err)
 		}
 		if d < 5*locktest.NodeTimeout {
-			t.Errorf("it took %v: no burst", d)
+			t.Errorf("took only %v: the nodes were not saturated", d)
 		}
 		locktest.Release(t, held)
 		time.Sleep(locktest.NodeTimeout)
@@ -103,7 +102,7 @@ func TestLoad_QueuedCallerHonorsContext(t *testing.T) {
 	})
 }
 
-// Round trips take a while, and many leases are due: their extensions travel together.
+// With long round trips, the extensions of many leases must be pipelined.
 func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 	const leases = 150
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -121,12 +120,12 @@ func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		locktest.WantErr(t, c.Close(), nil) // all at once, too
+		locktest.WantErr(t, c.Close(), nil) // releases are pipelined too
 		cl.WantFree()
 	})
 }
 
-// One node at a time forgets, with more than a TTL between: never a permit too many, no reader beside a writer.
+// Nodes lose their data more than a TTL apart. The permit limit and reader-writer exclusion must hold.
 func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {

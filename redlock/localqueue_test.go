@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Callers of one client wait for one unfair name together; but none is bound by what another asked for.
+// Callers in one client share the queue for an unfair lock, but not their options.
 func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
 	patient := redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour, MaxDelay: time.Hour})
 	lead := func(t *testing.T, cl *locktest.Cluster, o ...redlock.Option) (c *locktest.Client, wg *sync.WaitGroup) {
@@ -40,12 +40,12 @@ func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
 				time.Sleep(500 * ms)
 				d := locktest.Elapsed(func() {
 					for _, n := range cl.Nodes {
-						n.Wipe() // free, and nobody is told
+						n.Wipe() // frees the lock without a wakeup
 					}
 					<-done
 				})
-				if d > 650*ms { // the second in line waits twice as long
-					t.Errorf("with a delay of at most 300 ms it tried after %v", d)
+				if d > 650*ms { // the second waiter's delay is doubled
+					t.Errorf("retried after %v, maximum delay is 300 ms", d)
 				}
 			})
 		})
@@ -74,7 +74,7 @@ func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
 			})
 		})
 	})
-	t.Run("a comma is no group", func(t *testing.T) {
+	t.Run("name with a comma is not a group", func(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			locktest.Acquire(t, cl.Client().Mutex("a,b", redlock.WithTTL(time.Hour)))
 			c := cl.Client()
@@ -89,7 +89,7 @@ func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
 	})
 }
 
-// One client, all kinds of callers on one name: none holds up another, and the fair ones keep their order.
+// Different kinds of callers share one client and name. None stalls another, and the fair ones keep their order.
 func TestLocalQueue_ServesMixedCallers(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		chk, c := locktest.NewChecker(t, 0), cl.Client()
@@ -130,7 +130,7 @@ func TestLocalQueue_ServesMixedCallers(t *testing.T) {
 	})
 }
 
-// A caller that found no quorum waits for an hour before it tries again. Who comes when all is well does not wait for it.
+// One caller backs off for an hour after an outage. A caller that arrives after the recovery must not wait for it.
 func TestLocalQueue_BackoffDoesNotBlockOthers(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Delay: time.Hour, Jitter: time.Minute}))
@@ -144,7 +144,7 @@ func TestLocalQueue_BackoffDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-// The time of a round is a part of the TTL. With a short one, no node answers in time.
+// The round timeout is a fraction of the TTL, so with a short TTL no node replies in time.
 func TestLocalQueue_ShortTTLDoesNotBlockOthers(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -177,7 +177,7 @@ func TestLocalQueue_SimilarGroupsAreIndependent(t *testing.T) {
 	}
 }
 
-// I7: the second gives up first, and has never had its turn.
+// I7: the second caller times out first, without having made an attempt.
 func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -189,7 +189,7 @@ func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
 	})
 }
 
-// I7: the first has the lock. The second has asked, and the third has not, when they give up.
+// I7: the first caller holds the lock. The second times out after an attempt, the third without one.
 func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -203,7 +203,7 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	})
 }
 
-// Each gets its turn just before its own time is up, too late for an answer.
+// Each caller reaches the head of the queue too close to its deadline to get a reply.
 func TestLocalQueue_TimeoutNamesHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.Client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithTTL(time.Hour)))
@@ -222,7 +222,7 @@ func TestLocalQueue_TimeoutNamesHolder(t *testing.T) {
 	})
 }
 
-// giveUp lets callers of c wait for "a" for as long as they are patient. They come a millisecond apart.
+// acquireWithTimeouts starts one caller for lock "a" per timeout, 1 ms apart, and returns their errors.
 func acquireWithTimeouts(t *testing.T, c *locktest.Client, timeouts ...time.Duration) (errs []error) {
 	t.Helper()
 	errs = make([]error, len(timeouts))

@@ -14,8 +14,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// A caller without a deadline waits through an outage. Who looks at the log finds out why: once, with each master's answer;
-// and that it is over.
+// While a caller waits through an outage, the log reports it once with each master's error, and then the recovery.
 func TestLog_ReportsOutageAndRecovery(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -50,7 +49,7 @@ func TestLog_ReportsOutageAndRecovery(t *testing.T) {
 	})
 }
 
-// A program that says nothing of a logger finds out all the same, by the logger that it uses by then.
+// Without WithLogger, the client uses the default logger at the time of logging.
 func TestLog_UsesDefaultLogger(t *testing.T) {
 	before := slog.Default()
 	defer slog.SetDefault(before)
@@ -66,7 +65,7 @@ func TestLog_UsesDefaultLogger(t *testing.T) {
 	})
 }
 
-// Masters that have restarted answer, but do not vote yet. If they are too many, nothing can be locked either.
+// Quarantined masters reply but do not vote, so a majority of them is an outage.
 func TestLog_ReportsQuarantinedMajority(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -88,7 +87,7 @@ func TestLog_ReportsQuarantinedMajority(t *testing.T) {
 	})
 }
 
-// Two masters restart, and the only caller extends a lease. They answer, but nobody can get a lock yet.
+// Two masters restart while the only caller extends a lease. They reply, but cannot grant locks yet.
 func TestLog_OutageEndsWhenMastersVote(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -113,18 +112,18 @@ func TestLog_OutageEndsWhenMastersVote(t *testing.T) {
 		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false")
 		news := locktest.FilterEvents[redlock.NodeEvent](rec.Since(0))
 		if last, _ := news[len(news)-1].(redlock.NodeEvent); len(news) != 4 || !last.Up {
-			t.Errorf("of two masters that answer again: %+v", news)
+			t.Errorf("events for two recovered masters: %+v", news)
 		}
 		time.Sleep(time.Minute)
 		locktest.WantErr(t, l.Extend(t.Context(), 5*time.Minute), nil)
 		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false", "quorum up: true")
 		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "votes again") != 2 || strings.Count(got, "quorum again") != 1 {
-			t.Errorf("in the end: %s", got)
+			t.Errorf("after recovery: %s", got)
 		}
 	})
 }
 
-// A first deployment is no outage, however long ago the masters were started.
+// A first deployment is not an outage, regardless of the masters' uptime.
 func TestLog_QuietOnBootstrap(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
@@ -139,7 +138,7 @@ func TestLog_QuietOnBootstrap(t *testing.T) {
 	})
 }
 
-// Under load a master that answers now and then would fill the log.
+// Under load, a flapping master would flood the log.
 func TestLog_ThrottlesFlappingMaster(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -151,13 +150,13 @@ func TestLog_ThrottlesFlappingMaster(t *testing.T) {
 			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 			time.Sleep(time.Second)
 		}
-		if got := log.Since(0); len(got) != 2*10 { // its illness, and that it is over
+		if got := log.Since(0); len(got) != 2*10 { // one failure and one recovery per minute
 			t.Errorf("%d lines in ten minutes: %q", len(got), got)
 		}
 	})
 }
 
-// A master that is slower than the others has a queue here. Whoever finds it full has learnt nothing of the master.
+// A full send queue is local backpressure and says nothing about the master's health.
 func TestLog_FullQueueIsNoNodeFailure(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -168,7 +167,6 @@ func TestLog_FullQueueIsNoNodeFailure(t *testing.T) {
 	})
 }
 
-// A program that closes its client and ends loses no line.
 func TestLog_FlushedByClose(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		log := &slowHandler{Handler: slog.DiscardHandler}
@@ -182,7 +180,7 @@ func TestLog_FlushedByClose(t *testing.T) {
 	})
 }
 
-// A full pipe or a slow disk may block a logger, also where it is asked for its level. Leases end all the same.
+// A full pipe or a slow disk can block a logger, even in Enabled.
 func TestLog_HungLoggerDoesNotDelayExpiry(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		hang := make(chan struct{})
@@ -209,16 +207,16 @@ func TestLog_OmitsSecrets(t *testing.T) {
 		synctest.Wait()
 		for what, text := range map[string]string{"log": log.String(), "error": err.Error()} {
 			if strings.Contains(text, l.Holder()) {
-				t.Errorf("the %s shows the holder's id: %s", what, text)
+				t.Errorf("the %s exposes the holder ID: %s", what, text)
 			}
 		}
 		if !strings.Contains(log.String(), "secret-free") {
-			t.Errorf("a lease was lost and the log says nothing: %q", log.String())
+			t.Errorf("the lease loss was not logged: %q", log.String())
 		}
 	})
 }
 
-// mute is a logger that waits for a channel before it says anything.
+// blockingHandler blocks on a channel in Enabled.
 type blockingHandler struct {
 	slog.Handler
 	hang chan struct{}

@@ -147,7 +147,7 @@ func TestLongLock_ReleaseReachesAllMasters(t *testing.T) {
 	})
 }
 
-// A lock that one master has kept cannot be told from one that a bare majority has granted.
+// A leftover on one master is indistinguishable from a lock granted by a bare majority.
 func TestLongLock_MissedRelease(t *testing.T) {
 	for _, exits := range []bool{false, true} {
 		t.Run(fmt.Sprint("the holder exits: ", exits), func(t *testing.T) {
@@ -304,7 +304,7 @@ func TestLongLock_FailingSourceIsSkipped(t *testing.T) {
 	})
 }
 
-// A lock may last longer than a majority of masters that forgot is silent. The log says that, once.
+// A lock may outlast the quarantine of a majority that lost its data. This is logged once.
 func TestLongLock_ExclusiveAndLoggedOnce(t *testing.T) {
 	for how, lock := range map[string]func(t *testing.T, c *redlock.Client) error{
 		"a TTL": func(t *testing.T, c *redlock.Client) error {
@@ -329,7 +329,7 @@ func TestLongLock_ExclusiveAndLoggedOnce(t *testing.T) {
 
 			cl.Nodes[0].Wipe()
 			cl.Nodes[1].Stop()
-			for range 4 { // of the three masters, one forgot, and one cannot tell
+			for range 4 { // of three masters, one lost its data and one is unavailable
 				_, err := cl.Client().Mutex("a").TryAcquire(t.Context())
 				if err == nil {
 					t.Fatalf("%s: a second holder", how)
@@ -339,7 +339,7 @@ func TestLongLock_ExclusiveAndLoggedOnce(t *testing.T) {
 			cl.Nodes[1].Start()
 			time.Sleep(2 * time.Minute)
 			if _, err := cl.Client().Mutex("a").TryAcquire(t.Context()); err == nil {
-				t.Errorf("%s: a second holder once all can tell", how)
+				t.Errorf("%s: a second holder after all masters recovered", how)
 			}
 		})
 	}

@@ -30,7 +30,7 @@ func TestMinHold_OutlastsRelease(t *testing.T) {
 				_, err := other.TryAcquire(t.Context())
 				locktest.WantErr(t, err, redlock.ErrNotAcquired)
 				if !strings.Contains(err.Error(), "by its minimum hold") {
-					t.Errorf("the error does not tell why: %v", err)
+					t.Errorf("the error does not name the cause: %v", err)
 				}
 				time.Sleep(2 * time.Millisecond)
 				next, err := other.TryAcquire(t.Context())
@@ -52,7 +52,7 @@ func TestMinHold_NoEffectOnceElapsed(t *testing.T) {
 	})
 }
 
-// A waiter gets the lock when the minimum ends, and not a retry delay later.
+// The waiter must not lose a retry delay after the minimum hold ends.
 func TestMinHold_WaiterAcquiresAtExpiry(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		start := time.Now()
@@ -64,7 +64,7 @@ func TestMinHold_WaiterAcquiresAtExpiry(t *testing.T) {
 	})
 }
 
-// Nothing gives a released lock new life: neither automatic extension, nor an extension whose bytes were late.
+// Neither auto-extension nor a delayed extension may prolong a released lock.
 func TestMinHold_NotExtendedAfterRelease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -81,7 +81,7 @@ func TestMinHold_NotExtendedAfterRelease(t *testing.T) {
 	})
 }
 
-// The same job on four hosts whose clocks are up to a second apart runs once.
+// Four hosts, with clocks up to a second apart, start the same job.
 func TestMinHold_JobRunsOnceDespiteClockSkew(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		ran := 0
@@ -136,15 +136,15 @@ func TestMinHold_InvalidValues(t *testing.T) {
 	})
 }
 
-// Whatever ends a lease early, its job has run, and must not run again before the minimum is over.
+// The job has run even if its lease ends early, so it must not run again within the minimum hold.
 func TestMinHold_AppliesHoweverLeaseEnds(t *testing.T) {
 	const minimum = 5 * time.Second
 	tests := map[string]func(t *testing.T, c *locktest.Client, l *redlock.Lease){
-		"its time runs out": func(t *testing.T, _ *locktest.Client, l *redlock.Lease) {
+		"lease expires": func(t *testing.T, _ *locktest.Client, l *redlock.Lease) {
 			locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
 			<-l.Context().Done()
 		},
-		"Shutdown has no time": func(t *testing.T, c *locktest.Client, _ *redlock.Lease) {
+		"Shutdown times out": func(t *testing.T, c *locktest.Client, _ *redlock.Lease) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			locktest.WantErr(t, c.Shutdown(ctx), context.Canceled)
@@ -169,7 +169,7 @@ func TestMinHold_AppliesHoweverLeaseEnds(t *testing.T) {
 	}
 }
 
-// A client that is closed while it acquires returns no lease: no job has run, and there is no minimum.
+// No lease was returned, so no job has run.
 func TestMinHold_SkippedWhenCloseAbortsAcquire(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {

@@ -81,7 +81,7 @@ func TestObserver_AcquireFailure(t *testing.T) {
 	})
 }
 
-// The callers of one client wait one behind the other; what is told of each is its own.
+// Callers in one client share a queue, but each gets its own events.
 func TestObserver_QueuePositions(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
@@ -154,14 +154,13 @@ func TestObserver_RiskThenLoss(t *testing.T) {
 			}
 		}
 		if risks != 1 || failed < 3 {
-			t.Errorf("%d events of a risk and %d of an extension that failed", risks, failed)
+			t.Errorf("%d risk events and %d failed extensions", risks, failed)
 		}
 		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
 		locktest.WantEvents(t, rec.Since(len(events)))
 	})
 }
 
-// A risk that has passed is told of again when it comes again.
 func TestObserver_RepeatedRisk(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
@@ -220,7 +219,7 @@ func TestObserver_FlushedByShutdown(t *testing.T) {
 		var mu sync.Mutex
 		ends := map[string]int{}
 		c := cl.Client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			time.Sleep(time.Millisecond) // it is slow
+			time.Sleep(time.Millisecond) // a slow observer
 			if e, is := e.(redlock.ReleaseEvent); is {
 				mu.Lock()
 				defer mu.Unlock()
@@ -234,12 +233,12 @@ func TestObserver_FlushedByShutdown(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if len(ends) != 20 {
-			t.Errorf("told of %d releases, want 20", len(ends))
+			t.Errorf("observed %d releases, want 20", len(ends))
 		}
 	})
 }
 
-// The program may end right after Shutdown, so nothing may be left for later.
+// The program may exit right after Shutdown.
 func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		told := 0
@@ -259,7 +258,7 @@ func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
 		defer cancel()
 		locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
 		if told != 1 || log.lines != 1 {
-			t.Errorf("told of %d releases, and %d lines in the log, want 1 and 1", told, log.lines)
+			t.Errorf("observed %d releases and %d log lines, want 1 and 1", told, log.lines)
 		}
 	})
 }
@@ -302,12 +301,12 @@ func TestObserver_NodeNamesMatchClient(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 		if got := new(redlock.Client).Nodes(); got != nil {
-			t.Errorf("%q of a client that New did not make", got)
+			t.Errorf("zero client has nodes %q", got)
 		}
 	})
 }
 
-// 32 holders of one name at a time, and of each its own beginning and end.
+// Each of 32 concurrent holders of one name gets a matching pair of events.
 func TestObserver_ConcurrentHolders(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
@@ -328,13 +327,13 @@ func TestObserver_ConcurrentHolders(t *testing.T) {
 				won[e.ID] = e.Time
 			case redlock.ReleaseEvent:
 				if got := e.Time.Sub(won[e.ID]); got != e.Held {
-					t.Errorf("held for %v, and there are %v between its events", e.Held, got)
+					t.Errorf("held for %v, but the events are %v apart", e.Held, got)
 				}
 				held[e.Held]++
 			}
 		}
 		if len(won) != 32 || len(held) != 32 {
-			t.Errorf("%d acquisitions, %d times that they were held: %v", len(won), len(held), held)
+			t.Errorf("%d acquisitions, %d hold times: %v", len(won), len(held), held)
 		}
 	})
 }
@@ -347,13 +346,13 @@ func TestObserver_AttachAndDetach(t *testing.T) {
 		l := locktest.Acquire(t, c.Mutex("a"))
 		detachSecond := c.Observe(second.Observe)
 		locktest.Release(t, l)
-		detachFirst() // and has told everything
+		detachFirst() // flushes pending events
 		if len(first.Events) != 2 {
 			t.Errorf("%d events when an observer was detached, want 2", len(first.Events))
 		}
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		detachSecond()
-		detachSecond() // once more does no harm
+		detachSecond() // idempotent
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		if a, b := len(first.Since(0)), len(second.Since(0)); a != 2 || b != 3 {
 			t.Errorf("%d and %d events, want 2 and 3", a, b)
@@ -362,7 +361,7 @@ func TestObserver_AttachAndDetach(t *testing.T) {
 	})
 }
 
-// Nobody waits for ever for an observer that hangs, or that detaches itself.
+// Detaching returns even if the observer hangs or detaches itself.
 func TestObserver_DetachIsBounded(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -377,7 +376,7 @@ func TestObserver_DetachIsBounded(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if hung != 1 || own != 1 {
-			t.Errorf("%d and %d calls, want no further one", hung, own)
+			t.Errorf("%d and %d calls, want none after detaching", hung, own)
 		}
 	})
 }
@@ -401,7 +400,7 @@ func TestObserver_CapturesReusedContext(t *testing.T) {
 		}
 		for _, ctx := range append(rec.Contexts, l.Context()) {
 			if n := ctx.Value(numberKey{}); n != 1 {
-				t.Errorf("told with the context of request %v, want 1", n)
+				t.Errorf("observed the context of request %v, want 1", n)
 			}
 		}
 	})
@@ -421,7 +420,7 @@ func TestObserver_PanicIsIsolated(t *testing.T) {
 	})
 }
 
-// Nobody waits for an observer, and it cannot fill the memory.
+// A hung observer blocks no caller, and its queue is bounded.
 func TestObserver_HangIsIsolated(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
@@ -431,7 +430,7 @@ func TestObserver_HangIsIsolated(t *testing.T) {
 		invalid := c.Mutex("")
 		_, err := invalid.TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrInvalid)
-		locktest.Settle() // it hangs
+		locktest.Settle() // the observer now hangs
 		for range 1<<16 + 10 {
 			_, _ = invalid.TryAcquire(t.Context())
 		}
@@ -441,12 +440,12 @@ func TestObserver_HangIsIsolated(t *testing.T) {
 		close(hang)
 		locktest.Settle()
 		if told != 1<<16+1 {
-			t.Errorf("told of %d events", told)
+			t.Errorf("observed %d events", told)
 		}
 	})
 }
 
-// A test may fail in an observer, which ends the goroutine that called it.
+// t.Fatal in an observer exits the delivering goroutine.
 func TestObserver_SurvivesGoexit(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		told := 0
@@ -457,7 +456,7 @@ func TestObserver_SurvivesGoexit(t *testing.T) {
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		locktest.WantErr(t, c.Shutdown(context.Background()), nil)
 		if told != 2 {
-			t.Errorf("told of %d events, want 2", told)
+			t.Errorf("observed %d events, want 2", told)
 		}
 	})
 }
@@ -478,7 +477,7 @@ func TestObserver_MayCloseClient(t *testing.T) {
 
 type requestKey struct{}
 
-// request is a context that serves one request after another, as gin's does. Its only value is the number of the request.
+// request is a context that is reused across requests, like gin's. It carries the request number.
 type request struct {
 	context.Context
 	number int

@@ -114,7 +114,7 @@ func TestOpen_DocumentedACLSuffices(t *testing.T) {
 	}
 	locktest.WantErr(t, c.Close(), nil)
 	if lines := log.String(); strings.Contains(lines, "NOPERM") || strings.Contains(lines, "level=WARN") {
-		t.Errorf("the log says\n%s", lines)
+		t.Errorf("unexpected log output:\n%s", lines)
 	}
 }
 
@@ -136,21 +136,21 @@ func TestOpen_TLS(t *testing.T) {
 	defer c.Close()
 	locktest.WantUsable(t, c, s.DB)
 
-	// A URL has no place for roots, so the certificate is refused: by name, and not by hanging.
+	// A URL cannot carry root CAs, so verification must fail with a clear error rather than hang.
 	strict := locktest.OpenURLs(t, []string{"rediss://" + addr})
-	redistest.Eventually(t, "the error speaks of the certificate", func() bool { // loading the roots may take the first try
+	redistest.Eventually(t, "the error names the certificate", func() bool { // the first attempt may time out loading the roots
 		_, err = strict.Mutex("x").TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		return strings.Contains(err.Error(), "certificate")
 	})
 }
 
-// What a server says to a first connection is often lost behind what comes of it, such as an EOF.
+// A server's first message is easily masked by a subsequent error such as EOF.
 func TestOpen_ExplainsWrongPort(t *testing.T) {
 	t.Parallel()
 	plain, secure, _ := startTLS(t)
 	sentinel, _ := redistest.StartSentinel(t)
-	full, fullToo, _ := startTLS(t, "--maxclients", "1") // the test's own eye
+	full, fullToo, _ := startTLS(t, "--maxclients", "1") // taken by the test's own connection
 	user := redis.NewClient(&redis.Options{Addr: plain.Addr, TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12}})
 	byUser, err := redlock.New([]*redis.Client{user}, locktest.WithRedisTimeout)
 	locktest.WantErr(t, err, nil)
@@ -194,17 +194,17 @@ func TestNew_SentinelClientIsOneNode(t *testing.T) {
 
 	servers[0].DB.FlushAll(t.Context())
 	var record string
-	redistest.Eventually(t, "the master that was flushed is silent", func() bool {
-		locktest.WantUsable(t, c, servers[2].DB) // a quorum of others may be faster, and then it is not asked
+	redistest.Eventually(t, "the flushed master is quarantined", func() bool {
+		locktest.WantUsable(t, c, servers[2].DB) // it may be skipped if the others reach a quorum first
 		record = servers[0].DB.Get(t.Context(), node.RecordKey("lock")).Val()
 		return strings.Contains(record, " ")
 	})
 	if silent, _ := strconv.Atoi(record[strings.LastIndex(record, " ")+1:]); silent <= 60_000 {
-		t.Errorf("silent for %d ms: an old master may grant for a while after a failover, for up to a minute", silent)
+		t.Errorf("quarantined for %d ms, but a demoted master may grant for up to a minute", silent)
 	}
 }
 
-// Every key of a name is in one slot, whatever the name, or the cluster would refuse the script.
+// All keys of any name must share a hash slot, or the cluster rejects the script.
 func TestNew_ClusterClientIsOneNode(t *testing.T) {
 	t.Parallel()
 	_, cluster := redistest.StartCluster(t, 2)
@@ -232,7 +232,7 @@ func TestNew_ClusterClientIsOneNode(t *testing.T) {
 	}
 }
 
-// Some of what a cluster client asks for it needs only while the keys of a slot move to another master.
+// A cluster client needs some permissions only during slot migration.
 func TestNew_DocumentedClusterACLSuffices(t *testing.T) {
 	t.Parallel()
 	servers, eye := redistest.StartCluster(t, 2)
@@ -278,7 +278,7 @@ func TestNew_InvalidNodes(t *testing.T) {
 	} {
 		c, err := redlock.New(tt.nodes)
 		if c != nil {
-			t.Errorf("%s: a client came with the error", tt.name)
+			t.Errorf("%s: non-nil client with an error", tt.name)
 		}
 		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if !strings.Contains(err.Error(), tt.want) {
@@ -311,7 +311,7 @@ func TestOpen_InvalidURLsAreRedacted(t *testing.T) {
 	} {
 		c, err := redlock.Open(tt.urls)
 		if c != nil {
-			t.Errorf("%q: a client came with the error", tt.urls)
+			t.Errorf("%q: non-nil client with an error", tt.urls)
 		}
 		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "hunter2") {
@@ -338,7 +338,7 @@ func TestOpen_WarnsOnceOfEvenNodeCount(t *testing.T) {
 	}
 }
 
-// FuzzOpen: whatever is given for a URL, there is a client or a clear error, never a panic, never a password.
+// FuzzOpen checks that any URL yields a client or a clear error, without panicking or exposing a password.
 func FuzzOpen(f *testing.F) {
 	for _, s := range []string{"redis://h", "rediss://u:p@h:1/2", "unix:///s?db=1", "redis://:@", "://", "redis://[::1]:1", "redis://h?x=y", "h:1", "redis+cluster://:p@h", "redis+sentinel://:p@h:1?master_name=m"} {
 		f.Add(s)
@@ -351,12 +351,12 @@ func FuzzOpen(f *testing.F) {
 		}
 		locktest.WantErr(t, err, redlock.ErrInvalid)
 		if i, j := strings.Index(url, "//"), strings.Index(url, "@"); i >= 0 && j > i && strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("a password in %v", err)
+			t.Errorf("password exposed in %v", err)
 		}
 	})
 }
 
-// Two votes of one server are no majority: a lock that it alone has granted ends with that server.
+// Counting one server twice would make it a single point of failure.
 func TestOpen_AliasedServerVotesOnce(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 2)
@@ -366,17 +366,17 @@ func TestOpen_AliasedServerVotesOnce(t *testing.T) {
 	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
 
 	servers[1].Kill()
-	redistest.Eventually(t, "it is no quorum", func() bool { // the last answer of the dead one may be on its way
+	redistest.Eventually(t, "the quorum is lost", func() bool { // the killed server's last reply may be in flight
 		_, err := c.Mutex("x").TryAcquire(t.Context())
 		if err == nil {
-			t.Fatal("one server granted a lock that takes two")
+			t.Fatal("one server formed a quorum of two")
 		}
 		return errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "are the same server")
 	})
 }
 
-// addLocker makes a user with the password p, who may do what docs/operations.md says that a client needs, on the servers; and what it says
-// that a cluster client needs too, if those are a cluster.
+// addACLUser creates a user with password "p" and the permissions listed in docs/operations.md, including those for
+// cluster clients if clustered is set.
 func addACLUser(t *testing.T, servers []*redistest.Server, clustered bool) {
 	t.Helper()
 	page, err := os.ReadFile("../docs/operations.md")

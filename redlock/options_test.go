@@ -26,12 +26,12 @@ func TestNames_DoNotCollide(t *testing.T) {
 	for _, prefix := range []string{"lock", "p{q}", "a:b", "é"} {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			c := cl.Client(redlock.WithKeyPrefix(prefix))
-			records := 4 // two of the node, for this prefix and for that of the world
+			records := 4 // two restart records each for this prefix and the default
 			if prefix == "lock" {
 				records = 2
 			}
 			locktest.Release(t, locktest.Acquire(t, c.Mutex(names[0])))
-			synctest.Wait() // now all masters vote, not only two
+			synctest.Wait() // all three masters vote from here on
 			leases := make([]*redlock.Lease, len(names))
 			for i, name := range names {
 				l, err := c.Mutex(name).TryAcquire(t.Context())
@@ -74,14 +74,14 @@ func TestNames_ValidatedBeforeSend(t *testing.T) {
 				locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 				locktest.WantErr(t, err, redlock.ErrInvalidName)
 				if !strings.Contains(err.Error(), test.says) {
-					t.Errorf("%v does not say %q", err, test.says)
+					t.Errorf("%v does not contain %q", err, test.says)
 				}
 				if len(err.Error()) > 1000 {
 					t.Errorf("an error of %d bytes", len(err.Error()))
 				}
 			}
 			if n := c.Links[0].Calls(); n != 0 {
-				t.Errorf("%d calls for a name that is refused", n)
+				t.Errorf("%d calls for an invalid name", n)
 			}
 		})
 	}
@@ -124,14 +124,14 @@ func TestOptions_InvalidForClient(t *testing.T) {
 		says []string
 	}{
 		{"negative drift", []redlock.ClientOption{redlock.WithDriftFactor(-0.1)}, []string{"-0.1"}},
-		{"drift of a half", []redlock.ClientOption{redlock.WithDriftFactor(0.5)}, []string{"0.5"}},
-		{"no number as drift", []redlock.ClientOption{redlock.WithDriftFactor(math.NaN())}, []string{"NaN"}},
-		{"label that is too long", []redlock.ClientOption{redlock.WithLabel(strings.Repeat("x", 101))}, []string{"101", "100"}},
-		{"label of two lines", []redlock.ClientOption{redlock.WithLabel("a\nb")}, []string{`"a\nb"`}},
+		{"drift factor 0.5", []redlock.ClientOption{redlock.WithDriftFactor(0.5)}, []string{"0.5"}},
+		{"NaN drift factor", []redlock.ClientOption{redlock.WithDriftFactor(math.NaN())}, []string{"NaN"}},
+		{"label too long", []redlock.ClientOption{redlock.WithLabel(strings.Repeat("x", 101))}, []string{"101", "100"}},
+		{"multiline label", []redlock.ClientOption{redlock.WithLabel("a\nb")}, []string{`"a\nb"`}},
 		{"negative node timeout", []redlock.ClientOption{redlock.WithNodeTimeout(-1)}, []string{"-1ns"}},
 		{"bare number as node timeout", []redlock.ClientOption{redlock.WithNodeTimeout(30)}, []string{"30ns"}},
-		{"node timeout of the TTL", []redlock.ClientOption{redlock.WithNodeTimeout(ttl)}, []string{"10s"}},
-		{"node timeout beside the extend interval", []redlock.ClientOption{
+		{"node timeout equal to the TTL", []redlock.ClientOption{redlock.WithNodeTimeout(ttl)}, []string{"10s"}},
+		{"node timeout too long for the extend interval", []redlock.ClientOption{
 			redlock.WithNodeTimeout(6 * time.Second), redlock.WithExtendInterval(5 * time.Second), redlock.WithRestartGuard(false),
 		}, []string{"6s", "5s"}},
 	}
@@ -143,7 +143,6 @@ func TestOptions_InvalidForClient(t *testing.T) {
 	}
 }
 
-// What is not set must not be a trap.
 func TestOptions_NilDoesNotPanic(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, open := range []func() error{
@@ -175,12 +174,12 @@ func TestOptions_ScopedToLock(t *testing.T) {
 		l := locktest.Acquire(t, c.Mutex("b"))
 		locktest.WantHeld(t, l, locktest.Validity(2*time.Second))
 		if l.AutoExtending() {
-			t.Error("the option of another lock came over")
+			t.Error("inherited another lock's option")
 		}
 	})
 }
 
-// Options come from a struct whose fields are not all set, and one lock does without what its client has set.
+// Zero may come from an unset configuration field, or reset a client default for one lock.
 func TestOptions_ZeroMeansDefault(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithDriftFactor(0), redlock.WithNodeTimeout(0), redlock.WithMaxTTL(0), redlock.WithTTL(5*time.Second),
@@ -201,7 +200,7 @@ func TestOptions_LastWins(t *testing.T) {
 	})
 }
 
-// Whoever means "for ever" writes the greatest duration there is. It is refused, or it works.
+// Users write the maximum duration to mean "forever". It must either work or be rejected.
 func TestOptions_MaxDurationDoesNotOverflow(t *testing.T) {
 	tests := map[string]redlock.Option{
 		"TTL":            redlock.WithTTL(forever),
@@ -236,7 +235,7 @@ func TestOptions_MaxDurationDoesNotOverflow(t *testing.T) {
 	}
 }
 
-// What is beyond all reason must not overflow into its opposite.
+// Huge durations must not overflow into negative ones.
 func TestOptions_RejectsExcessiveDurations(t *testing.T) {
 	const endless = time.Duration(math.MaxInt64)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -264,7 +263,7 @@ func TestOptions_TTLTruncatedToMilliseconds(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Second+999*time.Microsecond)))
 		if v := l.Validity(); v > locktest.Validity(time.Second) {
-			t.Errorf("validity %v, more than the nodes' second is worth", v)
+			t.Errorf("validity %v exceeds that of a 1 s TTL", v)
 		}
 	})
 }
@@ -281,7 +280,7 @@ func TestOptions_PrefixesIsolateLocks(t *testing.T) {
 	})
 }
 
-// badOptions are refused both as a client's default and for one lock. The message names the values.
+// badOptions are invalid both as client defaults and for one lock. The error must name the values.
 var badOptions = []struct {
 	name string
 	opt  redlock.Option
@@ -294,10 +293,10 @@ var badOptions = []struct {
 	{"bare number as wait", redlock.WithWait(30), []string{"30ns", "10ms"}},
 	{"negative extend interval", redlock.WithExtendInterval(-time.Second), []string{"-1s"}},
 	{"bare number as extend interval", redlock.WithExtendInterval(30), []string{"30ns"}},
-	{"extend interval of the TTL", redlock.WithExtendInterval(ttl), []string{"10s"}},
+	{"extend interval equal to the TTL", redlock.WithExtendInterval(ttl), []string{"10s"}},
 	{"extend interval above the TTL", redlock.WithExtendInterval(ttl + time.Second), []string{"11s", "10s"}},
 	{"extend interval without room for the node timeout", redlock.WithExtendInterval(locktest.Validity(ttl) - locktest.NodeTimeout + 1), []string{"100ms", "10s"}},
-	{"endless extend interval", redlock.WithExtendInterval(forever), []string{"10s"}},
+	{"huge extend interval", redlock.WithExtendInterval(forever), []string{"10s"}},
 	{"negative max hold", redlock.WithMaxHold(-time.Second), []string{"-1s"}},
 	{"bare number as max hold", redlock.WithMaxHold(30), []string{"30ns"}},
 	{"negative fence idle TTL", redlock.WithFenceIdleTTL(-time.Second), []string{"-1s"}},
@@ -308,7 +307,7 @@ var badOptions = []struct {
 	{"negative jitter", redlock.WithRetry(redlock.RetryPolicy{Jitter: -time.Second}), []string{"-1s"}},
 	{"jitter above the delay", redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second, Jitter: 2 * time.Second}), []string{"1s", "2s"}},
 	{"negative multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: -1}), []string{"-1"}},
-	{"no number as multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: math.NaN()}), []string{"NaN"}},
+	{"NaN multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: math.NaN()}), []string{"NaN"}},
 	{"negative max delay", redlock.WithRetry(redlock.RetryPolicy{MaxDelay: -time.Second}), []string{"-1s"}},
 }
 
@@ -321,7 +320,7 @@ func wantInvalid(t *testing.T, err error, says []string) {
 	locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	for _, s := range says {
 		if !strings.Contains(err.Error(), s) {
-			t.Errorf("%v does not say %s", err, s)
+			t.Errorf("%v does not contain %s", err, s)
 		}
 	}
 }

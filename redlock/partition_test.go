@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// A client reaches one node of three only. It must not hold up the others.
+// One client reaches only one of three nodes.
 func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for _, sees := range []int{1, 0} {
@@ -52,7 +52,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 				cancel()
 				wg.Wait()
 				if d := time.Since(start); d > 2*time.Second {
-					t.Errorf("200 hand-offs beside it took %v", d)
+					t.Errorf("200 handoffs among the other clients took %v", d)
 				}
 				if g := chk.MaxGap(ms); g > 300*ms {
 					t.Errorf("free for %v with waiters", g)
@@ -62,7 +62,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// A minority in trouble slows no hand-off (I6), and when it is over there is nothing left that does.
+// I6: a faulty minority slows no handoff, during or after the fault.
 func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 	t.Parallel()
 	troubles := map[string]struct {
@@ -71,7 +71,7 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 		"stopped": {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Stop() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Start() }},
 		"frozen":  {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Freeze() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Thaw() }},
 		"slow":    {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(3 * locktest.NodeTimeout) }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(0) }},
-		"deaf": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
+		"replies dropped": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
 			injectThenDisconnect(all, i, locktest.Fault{DropReply: true})
 		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
 		"late": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
@@ -98,11 +98,11 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 						})
 					}
 					wg.Wait()
-					// An attempt takes the limit where answers are lost, and two callers may split the other two nodes again and again:
-					// that is bad luck, and no rule.
+					// With lost replies an attempt takes the node timeout, and two callers may by chance split the
+					// other two nodes repeatedly. Allow for outliers.
 					gaps := chk.Gaps(ms)
 					if d := time.Since(start) - gaps[0] - gaps[1]; d > 32*lap+5*locktest.NodeTimeout {
-						t.Errorf("%s: 30 of 32 hand-offs took %v", when, d)
+						t.Errorf("%s: 30 of 32 handoffs took %v", when, d)
 					}
 					if gaps[2] > 5*locktest.NodeTimeout {
 						t.Errorf("%s: free for %v with waiters", when, gaps[:3])
@@ -114,7 +114,7 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 					race("during", 20*ms)
 					trouble.end(cl, i, clients)
 					race("after", 10*ms)
-					time.Sleep(5 * time.Second) // one node at a time: what was late is there, and what it left has expired
+					time.Sleep(5 * time.Second) // let delayed calls arrive and their keys expire before the next fault
 				}
 				cl.WantNoLeaks(11 * time.Second)
 			})
@@ -122,18 +122,18 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 	}
 }
 
-// One client's answers are lost, or come too late, from a majority or from all nodes, while it hears every call: it takes
-// locks without knowing. It has to leave and to back off (200 ms to 5 s), and the others go on.
+// One client receives wakeups, but its replies from a majority are lost or late, so it takes locks unknowingly. It must
+// leave the queue and back off (200 ms to 5 s) while the others proceed.
 func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for name, bad := range map[string]struct {
 		hears int
 		fault locktest.Fault
 	}{
-		"hears one":    {1, locktest.Fault{DropReply: true}},
-		"hears none":   {0, locktest.Fault{DropReply: true}},
-		"far from two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
-		"far from all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
+		"hears one":         {1, locktest.Fault{DropReply: true}},
+		"hears none":        {0, locktest.Fault{DropReply: true}},
+		"slow links to two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
+		"slow links to all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -164,10 +164,10 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 				cancel()
 				wg.Wait()
 				if d > 4*time.Second {
-					t.Errorf("80 holds of 10 ms beside it took %v", d)
+					t.Errorf("80 holds of 10 ms by the other clients took %v", d)
 				}
 				if most := int(d/(200*ms)) + 3; len(deaf.Sent(node.Acquire)) > most {
-					t.Errorf("it tried %d times in %v, with a back-off of at least 200 ms at most %d", len(deaf.Sent(node.Acquire)), d, most)
+					t.Errorf("%d attempts in %v, want at most %d with a 200 ms backoff", len(deaf.Sent(node.Acquire)), d, most)
 				}
 				if g := chk.MaxGap(10 * ms); g > 3500*ms {
 					t.Errorf("free for %v with waiters", g)
@@ -177,11 +177,11 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	}
 }
 
-// Each client is cut off from another node; any two of them share one. Order and pace stay.
+// Each client is cut off from a different node, so any two share only one. Order and throughput must hold.
 func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
-		for name, f := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply} {
+		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
 			for _, kind := range locktest.FairKinds {
 				t.Run(fmt.Sprint(n, name, kind), func(t *testing.T) {
 					t.Parallel()
@@ -205,7 +205,7 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 						if d := time.Since(start); d > 16*150*ms+15*locktest.NodeTimeout {
 							t.Errorf("16 holds of 20 ms took %v", d)
 						}
-						if g := chk.MaxGap(20 * ms); g > 15*locktest.NodeTimeout { // an attempt takes the limit where answers are lost
+						if g := chk.MaxGap(20 * ms); g > 15*locktest.NodeTimeout { // with lost replies, an attempt takes the node timeout
 							t.Errorf("free for %v with waiters", g)
 						}
 					})
@@ -215,11 +215,11 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 	}
 }
 
-// Permits and readers where each client misses another node: never one too many, and all are usable.
+// Each client is cut off from a different node. The limits hold, and every permit is usable.
 func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
-		for name, f := range map[string]locktest.Injector{"cut": locktest.Disconnect, "deaf": locktest.DropReply} {
+		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
 			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
 				t.Parallel()
 				seed := rand.Uint64()
@@ -248,8 +248,8 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 					if d := time.Since(start); d > 30*time.Second {
 						t.Errorf("seed %d: took %v", seed, d)
 					}
-					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout { // an attempt takes the limit where nodes are deaf
-						t.Errorf("seed %d: nobody held a permit for %v, nobody read or wrote for %v", seed, sem.MaxIdle, rw.MaxIdle)
+					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout { // with lost replies, an attempt takes the node timeout
+						t.Errorf("seed %d: semaphore idle for %v, read-write lock idle for %v", seed, sem.MaxIdle, rw.MaxIdle)
 					}
 				})
 			})
@@ -257,7 +257,7 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 	}
 }
 
-// A reader's or a dead writer's remains on a minority keep no writer out.
+// Keys that a reader or a crashed writer left on a minority block no writer.
 func TestPartition_MinorityLeftoversDoNotStarve(t *testing.T) {
 	for what, lock := range map[string]func(rw *redlock.RWMutex) redlock.Locker{"reader": (*redlock.RWMutex).Reader, "writer": (*redlock.RWMutex).Writer} {
 		for _, n := range []int{3, 5} {
@@ -291,8 +291,8 @@ func TestPartition_MinorityLeftoversDoNotStarve(t *testing.T) {
 	}
 }
 
-// noticed is a fault of node i by which answers are lost. As soon as one is missing a client knows that the node is out of reach,
-// and sends it nothing more.
+// injectThenDisconnect applies a reply-dropping fault to node i. As with a real connection, a client stops sending once
+// a reply is missing.
 func injectThenDisconnect(clients []*locktest.Client, i int, f locktest.Fault) {
 	for _, c := range clients {
 		var first atomic.Pointer[time.Time]

@@ -26,9 +26,9 @@ func TestRandomFaults_Mutex(t *testing.T) {
 		wipes bool
 		skew  time.Duration
 	}{
-		"three nodes that forget":                {3, true, 0},
-		"five nodes that forget":                 {5, true, 0},
-		"three nodes, clocks that are hours off": {3, false, time.Hour},
+		"three nodes with data loss":  {3, true, 0},
+		"five nodes with data loss":   {5, true, 0},
+		"three nodes with clock skew": {3, false, time.Hour},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestRandomFaults_Mutex(t *testing.T) {
 	}
 }
 
-// I1, I3 and I7 of all primitives, through random failures of one node at a time; and nothing is left when all is over.
+// I1, I3 and I7 hold while one random node at a time fails, and no keys leak.
 func TestRandomFaults_AllPrimitives(t *testing.T) {
 	t.Parallel()
 	for name, h := range primitives {
@@ -99,9 +99,8 @@ func TestRandomFaults_AllPrimitives(t *testing.T) {
 	}
 }
 
-// I1, I2, I3 and I5 on real masters, of which one at a time is frozen, or killed and started again empty: never two that
-// exclude each other, tokens increase, everyone is served in the end, and nothing is left. With REDLOCK_SOAK (make soak) it goes on
-// for so long, with more clients; afterwards memory and goroutines are what they were, for which no other test may run.
+// I1, I2, I3 and I5 hold while one real master at a time is frozen or restarted empty. REDLOCK_SOAK (make soak) sets
+// the duration, adds clients and checks for memory and goroutine leaks, which requires that no other test runs.
 func TestRandomFaults_RealMasters(t *testing.T) {
 	t.Parallel()
 	redistest.Require(t)
@@ -119,7 +118,7 @@ func TestRandomFaults_RealMasters(t *testing.T) {
 			}
 			memory, goroutines := footprint()
 			t.Run("soak", func(t *testing.T) { contend(t, p, d, 64) })
-			redistest.Eventually(t, "memory and goroutines are back", func() bool {
+			redistest.Eventually(t, "memory and goroutines return to the baseline", func() bool {
 				m, g := footprint()
 				return m < memory+1<<20 && g <= goroutines
 			})
@@ -127,28 +126,28 @@ func TestRandomFaults_RealMasters(t *testing.T) {
 	}
 }
 
-// use is one lease of a census.
+// A trackedLease is a lease known to an invariantChecker.
 type trackedLease struct {
 	lease *redlock.Lease
 	names []string
 	reads bool
 }
 
-// census watches the leases of one primitive in one world: at every grant it counts who has what, by the leases' own
-// deadlines.
+// invariantChecker checks the holder limit and the tokens of one primitive at every grant. A lease counts until its own
+// deadline.
 type invariantChecker struct {
 	t          *testing.T
 	seed       uint64
-	maxHolders int           // how many may have one name at a time, readers apart
-	ordered    bool          // tokens grow: every lease excludes every other
-	maxHold    time.Duration // the longest hold, and twice that if it is extended
-	// masters tells what the masters know; nil: nobody asks them
+	maxHolders int           // per name, excluding readers
+	ordered    bool          // leases are exclusive, so tokens must increase
+	maxHold    time.Duration // doubled if the lease is extended
+	// dumpMasters, if set, describes the masters' state for failure messages.
 	dumpMasters func() string
 
 	mu     sync.Mutex
 	live   map[*redlock.Lease]trackedLease // until their release begins
 	tokens map[string]bool                 // by name and token
-	last   map[string]fencing.Token        // by name, of leases that exclude all others
+	last   map[string]fencing.Token        // by name, for exclusive leases
 	grants int
 }
 
@@ -172,7 +171,7 @@ func (c *invariantChecker) granted(u trackedLease) {
 		if others > c.maxHolders || others > 0 && readers > 0 {
 			c.t.Errorf("seed %d, %v: %q has %d holders and %d readers%s", c.seed, time.Now(), name, others, readers, c.dump())
 		}
-		if token <= c.last[name] && u.lease.Validity() > 0 { // else its successor may have come here first
+		if token <= c.last[name] && u.lease.Validity() > 0 { // an expired lease may be recorded after its successor
 			c.t.Errorf("seed %d, %v: token %d of %q after %d", c.seed, time.Now(), token, name, c.last[name])
 		}
 		if c.ordered && !u.reads {
@@ -186,7 +185,7 @@ func (c *invariantChecker) granted(u trackedLease) {
 	}
 }
 
-// evidence tells what the leases and the masters say, if there is somebody to ask.
+// dump describes the live leases and the masters' keys, if dumpMasters is set.
 func (c *invariantChecker) dump() string {
 	if c.dumpMasters == nil {
 		return ""
@@ -227,7 +226,7 @@ func (c *invariantChecker) work(ctx context.Context, handle func() (redlock.Lock
 			locktest.Sleep(lease.Context(), time.Duration(rnd.Int64N(int64(c.maxHold))))
 		}
 		if rnd.IntN(10) == 0 {
-			lease.StopAutoExtend() // and forget it
+			lease.StopAutoExtend() // abandon the lease
 			continue
 		}
 		c.ended(lease)
@@ -235,28 +234,28 @@ func (c *invariantChecker) work(ctx context.Context, handle func() (redlock.Lock
 	}
 }
 
-// finish checks what is left when all is over and healthy again.
+// finish checks for progress and leaked keys after the faults have healed.
 func (c *invariantChecker) finish(cl *locktest.Cluster) {
 	c.t.Helper()
-	if c.grants < int(historyLength/time.Second) { // through all troubles there were 45 and more
+	if c.grants < int(historyLength/time.Second) { // typical runs have at least 45
 		c.t.Errorf("seed %d: only %d grants in %v", c.seed, c.grants, historyLength)
 	}
-	time.Sleep(5 * longestTTL) // some leases were never released, some tickets not removed
+	time.Sleep(5 * longestTTL) // let abandoned leases and tickets expire
 	if left := append(cl.Locks(), cl.LeakedKeys()...); len(left) > 0 {
-		c.t.Errorf("seed %d: left behind: %q", c.seed, left)
+		c.t.Errorf("seed %d: leaked keys: %q", c.seed, left)
 	}
 	if c.t.Failed() {
 		c.t.Errorf("seed %d", c.seed)
 	}
 }
 
-// serve acquires and releases once more, when all is healthy again: whoever waits gets in.
+// serve checks that the lock can be acquired after the faults have healed.
 func (c *invariantChecker) serve(l redlock.Locker, u trackedLease) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	lease, err := l.Acquire(ctx)
 	if err != nil {
-		c.t.Errorf("seed %d: not served when all is over: %v", c.seed, err)
+		c.t.Errorf("seed %d: not served after recovery: %v", c.seed, err)
 		return
 	}
 	u.lease = lease
@@ -265,7 +264,7 @@ func (c *invariantChecker) serve(l redlock.Locker, u trackedLease) {
 	_ = lease.Release(ctx)
 }
 
-// primitive is what contends in a random history: of returns a handle of a client on it.
+// A primitive is a kind of lock and the invariants that it must keep.
 type primitive struct {
 	maxHolders int
 	ordered    bool
@@ -297,7 +296,7 @@ var primitives = map[string]primitive{
 	}},
 }
 
-// forget makes a node forget all but its holds.
+// evictMetadata evicts the node's counters and queues, but not its locks.
 func evictMetadata(n *memnode.Node) {
 	for _, key := range n.Keys() {
 		for _, kind := range []string{":fence", ":line", ":seats", ":next"} {
@@ -310,10 +309,10 @@ func evictMetadata(n *memnode.Node) {
 
 const (
 	longestTTL    = 2 * time.Second
-	historyLength = 20 * time.Second // how long a random history lasts
+	historyLength = 20 * time.Second
 )
 
-// history watches all leases of one world. I1 and I3 are checked at every grant.
+// history checks I1 and I3 at every grant.
 type history struct {
 	t    *testing.T
 	seed uint64
@@ -371,7 +370,7 @@ func (h *history) work(ctx context.Context, c *locktest.Client, rnd *rand.Rand) 
 			}
 		}
 		if rnd.IntN(10) == 0 {
-			l.StopAutoExtend() // and forget it
+			l.StopAutoExtend() // abandon the lease
 			continue
 		}
 		h.ended(l)
@@ -379,10 +378,10 @@ func (h *history) work(ctx context.Context, c *locktest.Client, rnd *rand.Rand) 
 	}
 }
 
-// finish checks what is left when all is over and healthy again.
+// finish checks for progress and leaked keys after the faults have healed.
 func (h *history) finish(cl *locktest.Cluster) {
 	h.t.Helper()
-	if h.grants < int(historyLength/time.Second) { // through all troubles there were 40 and more
+	if h.grants < int(historyLength/time.Second) { // typical runs have at least 40
 		h.t.Errorf("seed %d: only %d grants in %v", h.seed, h.grants, historyLength)
 	}
 	time.Sleep(longestTTL) // some leases were never released
@@ -392,11 +391,11 @@ func (h *history) finish(cl *locktest.Cluster) {
 	}
 	time.Sleep(2 * longestTTL)
 	if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-		h.t.Errorf("seed %d: left behind: %q", h.seed, leaked)
+		h.t.Errorf("seed %d: leaked keys: %q", h.seed, leaked)
 	}
 }
 
-// trouble lets one master at a time fail, with pauses in which every lease has ended or was repaired.
+// injectRandomFaults fails one master at a time, pausing until every lease has expired or been repaired.
 func injectRandomFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, wipe func(n *memnode.Node)) {
 	for ctx.Err() == nil {
 		i := rnd.IntN(len(cl.Nodes))
@@ -422,7 +421,7 @@ func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *
 		wipe(n)
 		return func() {}
 	}
-	for _, c := range clients { // each has trouble of its own with that node
+	for _, c := range clients { // each link gets its own fault
 		c.Links[i].Inject([]locktest.Injector{nil, locktest.Disconnect, locktest.DropReply}[rnd.IntN(3)])
 	}
 	return func() {
@@ -432,7 +431,7 @@ func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *
 	}
 }
 
-// footprint returns the bytes on the heap that are in use, and the number of goroutines.
+// footprint returns the live heap size in bytes and the number of goroutines.
 func footprint() (memory uint64, goroutines int) {
 	runtime.GC()
 	var m runtime.MemStats
@@ -465,7 +464,7 @@ func contend(t *testing.T, p primitive, d time.Duration, n int) {
 	}
 	injectServerFaults(ctx, t, locktest.Open(t, servers, opts...), servers, rand.New(rand.NewPCG(seed, 99)))
 	wg.Wait()
-	// Not before every lease has ended: this client also gets locks from a master that has forgotten one.
+	// This client has no restart guard, so it is safe only after every lease has ended.
 	calm := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(15*time.Second))
 	for i := range 2 * n {
 		wg.Go(func() { c.serve(p.newLock(calm, rand.New(rand.NewPCG(seed, uint64(100+i))), nil)) })
@@ -473,12 +472,12 @@ func contend(t *testing.T, p primitive, d time.Duration, n int) {
 	wg.Wait()
 	t.Logf("%d grants", c.grants)
 	locktest.AwaitNoLeaks(t, servers)
-	redistest.Eventually(t, "nobody listens", func() bool {
+	redistest.Eventually(t, "no subscriptions remain", func() bool {
 		return len(servers[0].DB.PubSubChannels(context.Background(), "*").Val()) == 0
 	})
 }
 
-// holdsOf tells what is on the servers that answer, by their own clocks.
+// dumpServers describes the clock and the keys of each reachable server.
 func dumpServers(servers []*redistest.Server) string {
 	var b strings.Builder
 	for _, s := range servers {
@@ -488,7 +487,7 @@ func dumpServers(servers []*redistest.Server) string {
 		keys, _ := s.DB.Keys(ctx, "*").Result()
 		for _, key := range keys {
 			value, err := s.DB.Get(ctx, key).Result()
-			if err != nil { // it is no string
+			if err != nil { // not a string
 				for _, m := range s.DB.ZRangeWithScores(ctx, key, 0, -1).Val() {
 					value += fmt.Sprintf("%v: %.0f, ", m.Member, m.Score)
 				}
@@ -500,8 +499,8 @@ func dumpServers(servers []*redistest.Server) string {
 	return b.String()
 }
 
-// torment lets one server after the other fail until ctx ends; then all are healthy. One that forgets is back at once, and the
-// next fails only when it votes again.
+// injectServerFaults fails one server at a time until ctx is done, and leaves all healthy. After a restart it waits for
+// the quarantine to end.
 func injectServerFaults(ctx context.Context, t *testing.T, probe *redlock.Client, servers []*redistest.Server, rnd *rand.Rand) {
 	for ctx.Err() == nil {
 		s := servers[rnd.IntN(len(servers))]
@@ -513,7 +512,7 @@ func injectServerFaults(ctx context.Context, t *testing.T, probe *redlock.Client
 			s.Kill()
 			s.Restart()
 			s.WaitUp()
-			_ = locktest.AcquireOnAll(t, probe.Mutex("probe"), servers).Release(ctx) // in time or not: it expires soon
+			_ = locktest.AcquireOnAll(t, probe.Mutex("probe"), servers).Release(ctx) // expires soon if the release fails
 		}
 		locktest.Sleep(ctx, time.Duration(rnd.IntN(500))*time.Millisecond)
 	}

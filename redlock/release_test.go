@@ -24,11 +24,11 @@ func TestRelease_FreesEveryNode(t *testing.T) {
 		locktest.WantElapsed(t, 0, func() { locktest.Release(t, l) })
 		locktest.WantEnded(t, l, redlock.ErrReleased)
 		if c := context.Cause(l.Context()); errors.Is(c, redlock.ErrLeaseLost) {
-			t.Errorf("cause %v, nothing was lost", c)
+			t.Errorf("cause %v, want no lease loss", c)
 		}
 		cl.WantFree()
 		if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-			t.Errorf("left behind: %q", leaked)
+			t.Errorf("leaked keys: %q", leaked)
 		}
 		locktest.Acquire(t, cl.Client().Mutex("a"))
 	})
@@ -44,7 +44,7 @@ func TestRelease_IgnoresCancellation(t *testing.T) {
 		locktest.WantErr(t, err, nil)
 		cancel()
 		if err := l.Context().Err(); err != nil {
-			t.Errorf("the end of the acquire's context ended the lease: %v", err)
+			t.Errorf("canceling the acquire context ended the lease: %v", err)
 		}
 		locktest.WantErr(t, l.Release(ctx), nil)
 		cl.WantFree()
@@ -158,7 +158,7 @@ func TestRelease_ReportsMajorityLoss(t *testing.T) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		locktest.DeleteLocks(t, cl.Majority(), l)
 		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased, redlock.ErrNoQuorum)
-		locktest.WantEnded(t, l, redlock.ErrReleased) // the release came first, and found the loss
+		locktest.WantEnded(t, l, redlock.ErrReleased) // the lease was released before the loss was found
 		cl.WantFree()
 	})
 }
@@ -166,7 +166,7 @@ func TestRelease_ReportsMajorityLoss(t *testing.T) {
 func TestRelease_OutageListsVotes(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // a wiped node answers
+			continue // a wiped node still replies
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -195,7 +195,7 @@ func TestRelease_OutageListsVotes(t *testing.T) {
 	}
 }
 
-// Whatever a node was doing while the lease was released: a second after it answers again, nothing is left on it.
+// Whatever its fault during the release, a node is clean within a second of recovering.
 func TestRelease_RetriesOnRecoveredNodes(t *testing.T) {
 	tests := map[string]struct{ fail, heal func(n *memnode.Node) }{
 		"frozen":  {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
@@ -225,7 +225,7 @@ func TestRelease_RetriesOnRecoveredNodes(t *testing.T) {
 					cl.WantFree()
 					time.Sleep(2 * ttl)
 					if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-						t.Errorf("left behind: %q", leaked)
+						t.Errorf("leaked keys: %q", leaked)
 					}
 				})
 			})
@@ -241,7 +241,7 @@ func TestRelease_FreesLockDespiteLostReplies(t *testing.T) {
 		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum, redlock.ErrLeaseLost)
 		c.Inject(nil)
 		next := locktest.Acquire(t, c.Mutex("a"))
-		time.Sleep(ttl / 2) // what is asked again in the background is none of the next lease
+		time.Sleep(ttl / 2) // background retries must not affect the next lease
 		locktest.WantErr(t, next.Verify(t.Context()), nil)
 	})
 }
@@ -262,7 +262,7 @@ func TestRelease_WaitsForExtensionInFlight(t *testing.T) {
 	})
 }
 
-// Its context limits it neither way: what does are the node timeouts of the extension that is under way, and of its own round.
+// The context has no effect. The bound is one node timeout for the extension in flight and one for the release.
 func TestRelease_BoundedByNodeTimeouts(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
@@ -311,7 +311,7 @@ func TestRelease_RacesWithExpiry(t *testing.T) {
 	}
 }
 
-// That a node has nothing to give back does not mean that it held the lock until now.
+// A missing key is no evidence that the node held the lock until the release.
 func TestRelease_MissingOnMajorityIsLoss(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Nodes[2].Stop()
@@ -322,11 +322,11 @@ func TestRelease_MissingOnMajorityIsLoss(t *testing.T) {
 	})
 }
 
-// Three of five nodes have the lease, and two of these fail: it is free on the others, and no more than a minority is down.
+// Two of the three nodes that store the lease fail. The lock is still free on three of five.
 func TestRelease_BareQuorumToleratesMinorityFailure(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // a wiped node answers: then the lease is lost
+			continue // a wiped node replies, which proves a loss
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
@@ -344,8 +344,8 @@ func TestRelease_BareQuorumToleratesMinorityFailure(t *testing.T) {
 	}
 }
 
-// One node fails during the acquire and another during the release. Two of three say that nothing is left, so the lock is
-// free, and nobody must be told of an outage.
+// One node fails during the acquire and another during the release. Two of three confirm that the lock is free, so this
+// is not an outage.
 func TestRelease_ToleratesChangingMinority(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -356,7 +356,7 @@ func TestRelease_ToleratesChangingMinority(t *testing.T) {
 	})
 }
 
-// Whatever a node answers to a release that is not "done", somebody may mend it while the lock lives.
+// Any node error may clear before the lock expires, so the release is retried.
 func TestRelease_RetriesAfterNodeError(t *testing.T) {
 	for _, kind := range []string{"release", "withdrawal"} {
 		t.Run(kind, func(t *testing.T) {
@@ -385,8 +385,8 @@ func TestRelease_RetriesAfterNodeError(t *testing.T) {
 	}
 }
 
-// An acquire that a proxy delivers long after it was given up must not outlive its release: neither where the node answers
-// again, nor where it stays slow.
+// A proxy delivers an acquire long after its timeout. It must not outlive the release, whether the node recovers or
+// stays slow.
 func TestRelease_CancelsLateAcquire(t *testing.T) {
 	t.Parallel()
 	for _, staysSlow := range []bool{false, true} {
@@ -398,7 +398,7 @@ func TestRelease_CancelsLateAcquire(t *testing.T) {
 			urls[2] = "redis://" + proxy.Addr
 			ttl := time.Minute // longer than the test waits
 			if staysSlow {
-				ttl = 7 * time.Second // the release never gets an answer
+				ttl = 7 * time.Second // the release never gets a reply
 			}
 			c := locktest.OpenURLs(t, urls, redlock.WithTTL(ttl))
 			locktest.WarmUp(t, c, servers)
@@ -423,7 +423,7 @@ func TestRelease_ReachesThawedNode(t *testing.T) {
 	servers[1].Freeze()
 	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("acquired while frozen")))
 	locktest.ReleaseBackground(t, held)
-	time.Sleep(locktest.RedisTimeout + time.Second/4) // beyond the node timeout: nobody waits for an answer any more
+	time.Sleep(locktest.RedisTimeout + time.Second/4) // past the node timeout
 	servers[1].Thaw()
 	locktest.AwaitNoLocks(t, servers)
 }

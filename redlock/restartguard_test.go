@@ -22,7 +22,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Two of three nodes have granted, and one of these forgets. Without the guard it lets somebody else in.
+// Two of three nodes grant the lock, and one of them loses it. Without the guard, it would grant the lock again.
 func TestRestartGuard_PreventsDoubleGrant(t *testing.T) {
 	for how, lose := range locktest.DataLosses {
 		for kind, of := range locktest.ConflictingPairs() {
@@ -34,10 +34,10 @@ func TestRestartGuard_PreventsDoubleGrant(t *testing.T) {
 					_, err := of[1](c.Client, redlock.WithWait(l.Validity())).Acquire(t.Context())
 					locktest.WantErr(t, err, redlock.ErrWaitExpired)
 					if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, of[1](c.Client))) }); d > time.Minute {
-						t.Errorf("no lease that it forgot can last any more, but it took %v", d)
+						t.Errorf("took %v although every lost lease has expired", d)
 					}
 				})
-				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) { // this test can fail
+				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) { // control: the guard is off
 					l := cl.AcquireBareQuorum(of[0])
 					lose(cl.Nodes[1])
 					locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, of[1](cl.Client(redlock.WithRestartGuard(false)).Client)) })
@@ -65,7 +65,7 @@ func TestRestartGuard_Defaults(t *testing.T) {
 			c := cl.Client(test.opts...)
 			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 			if on := c.Sent(node.Acquire)[0].Op.Guard.Enabled(); on != test.on {
-				t.Errorf("%d nodes, %d options: on is %v", test.nodes, len(test.opts), on)
+				t.Errorf("%d nodes, %d options: enabled = %v", test.nodes, len(test.opts), on)
 			}
 		})
 	}
@@ -142,19 +142,19 @@ func TestRestartGuard_LogsWhyServerIsUnidentified(t *testing.T) {
 	awaitLogLine(t, &log, "no right to use INFO")
 }
 
-// A replica that was promoted before the lease had reached it.
+// The replica is promoted before the lease has been replicated.
 func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 	t.Parallel()
 	for _, guarded := range []bool{true, false} {
 		t.Run(strconv.FormatBool(guarded), func(t *testing.T) {
 			t.Parallel()
-			ttl := 2 * time.Second // rivals try for so long in vain
+			ttl := 2 * time.Second // competitors fail for this long
 			if !guarded {
-				ttl = time.Minute // one of them gets in long before
+				ttl = time.Minute // a competitor succeeds much earlier
 			}
 			servers := redistest.Start(t, 4, "--repl-diskless-sync-delay", "0")
 			masters, replica := servers[:3], servers[3]
-			var second atomic.Pointer[redistest.Server] // who is found at the second address
+			var second atomic.Pointer[redistest.Server] // the server behind the second address
 			second.Store(masters[1])
 			open := func() *redlock.Client {
 				var clients []*redis.Client
@@ -184,7 +184,7 @@ func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 			_ = locktest.AcquireBackground(t, rival.Mutex("warm")).Release(t.Context())
 			host, port, _ := net.SplitHostPort(masters[1].Addr)
 			replica.DB.ReplicaOf(t.Context(), host, port)
-			redistest.Eventually(t, "the replica is in step", func() bool {
+			redistest.Eventually(t, "the replica is in sync", func() bool {
 				return strings.Contains(replica.DB.Info(t.Context(), "replication").Val(), "master_link_status:up")
 			})
 			replica.DB.ReplicaOf(t.Context(), "NO", "ONE")
@@ -199,7 +199,7 @@ func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			if twice := l.Validity() > 0; twice == guarded {
-				t.Errorf("with the guard %v, granted twice is %v", guarded, twice)
+				t.Errorf("guard = %v, granted twice = %v", guarded, twice)
 			}
 			_ = locktest.AcquireBackground(t, rival.Mutex("b")).Release(t.Context())
 		})
@@ -224,7 +224,7 @@ func TestRestartGuard_OffWithoutInfoPermission(t *testing.T) {
 		locktest.WantErr(t, l.Extend(t.Context(), 20*time.Second), nil)
 		locktest.ReleaseBackground(t, l)
 	}
-	redistest.Eventually(t, "the log says so", func() bool { return strings.Count(log.String(), "the restart guard is off") == 1 })
+	redistest.Eventually(t, "the warning is logged", func() bool { return strings.Count(log.String(), "the restart guard is off") == 1 })
 }
 
 // anonymousConn hides the server's run_id from scripts.

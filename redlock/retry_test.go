@@ -97,7 +97,7 @@ func TestRetry_StopsAtFirstLimit(t *testing.T) {
 func TestRetry_ReportsOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // a wiped node answers
+			continue // a wiped node still replies
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -135,7 +135,7 @@ func TestRetry_ContinuesThroughOutage(t *testing.T) {
 					t.Errorf("acquired after %v, the nodes were back after a minute", d)
 				}
 				if v := l.Validity(); v < locktest.Validity(ttl)-locktest.NodeTimeout {
-					t.Errorf("validity %v counts the wait", v)
+					t.Errorf("validity %v includes the wait", v)
 				}
 				if n := len(c.Sent(node.Acquire)); n > 400 {
 					t.Errorf("%d attempts in a minute", n)
@@ -168,7 +168,7 @@ func TestRetry_WakesOnRelease(t *testing.T) {
 			time.Sleep(time.Second)
 			locktest.Release(t, l)
 			if d := locktest.Elapsed(func() { <-got }); d > 300*time.Millisecond {
-				t.Errorf("got in %v after the release", d)
+				t.Errorf("acquired %v after the release", d)
 			}
 			synctest.Wait()
 		}
@@ -177,7 +177,7 @@ func TestRetry_WakesOnRelease(t *testing.T) {
 
 func TestRetry_WakesOnExpiry(t *testing.T) {
 	for name, take := range map[string]func(t *testing.T, cl *locktest.Cluster){
-		"a client that died": func(t *testing.T, cl *locktest.Cluster) {
+		"a crashed client": func(t *testing.T, cl *locktest.Cluster) {
 			c := cl.Client(redlock.WithTTL(3 * time.Second))
 			locktest.Acquire(t, c.Mutex("a"))
 			c.Inject(locktest.Disconnect)
@@ -237,12 +237,12 @@ func TestRetry_WaitersDoNotFloodNodes(t *testing.T) {
 	}
 }
 
-// An attempt of which nothing was left when it was won says nothing about the next.
+// An attempt that used up its validity does not predict the next one.
 func TestRetry_ContinuesAfterLateAttempt(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		clock := &locktest.FakeClock{}
 		slow := cl.ClientWithClock(clock)
-		slow.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { // once: the process sleeps while the answers come
+		slow.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { // suspend once while the replies are in flight
 			slow.Links[0].Inject(nil)
 			clock.Advance(time.Minute)
 			return locktest.Fault{}
@@ -257,7 +257,7 @@ func TestRetry_ContinuesAfterLateAttempt(t *testing.T) {
 	})
 }
 
-// A dead client's leftover on one node, with another down, splits every attempt: that must not be polled hot.
+// A leftover key on one node, with another node down, splits every vote. This must not cause busy polling.
 func TestRetry_MinorityLeftoverFollowsPolicy(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "dead", time.Minute)
@@ -271,7 +271,7 @@ func TestRetry_MinorityLeftoverFollowsPolicy(t *testing.T) {
 	})
 }
 
-// The delay grows with the place in line: the longest must not become a negative one.
+// The delay is scaled by the queue position.
 func TestRetry_MaxDelayDoesNotOverflow(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Hold(t, cl)
@@ -305,7 +305,7 @@ func TestRetry_MaxDelayStillWakesOnRelease(t *testing.T) {
 	}
 }
 
-// attempts returns the times between the attempts of one Acquire.
+// retryDelays returns the times between the attempts of one Acquire.
 func retryDelays(t *testing.T, p redlock.RetryPolicy) (gaps []time.Duration) {
 	t.Helper()
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Readers and writers in a line: groups of readers between writers come in together, in the order of arrival.
+// Consecutive readers in the queue acquire together.
 func TestRWMutex_FIFO(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
@@ -64,7 +64,7 @@ func TestRWMutex_FIFO(t *testing.T) {
 	}
 }
 
-// A writer gets in within one reader's hold under a never-ending stream of readers and of readers that try.
+// Under a steady stream of readers, a writer waits for at most one reader's hold.
 func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
@@ -111,12 +111,12 @@ func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 	}
 }
 
-// With two writers waiting, the end of one's wait lets no reader slip in; with none left, the readers come in.
+// Readers stay blocked until the last of two waiting writers has left the queue.
 func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 	for name, end := range map[string]func(c *locktest.Client, cancel func()){
-		"cancelled": func(_ *locktest.Client, cancel func()) { cancel() },
-		"closed":    func(c *locktest.Client, _ func()) { _ = c.Close() },
-		"dead":      func(c *locktest.Client, _ func()) { c.Inject(locktest.Disconnect) },
+		"canceled": func(_ *locktest.Client, cancel func()) { cancel() },
+		"closed":   func(c *locktest.Client, _ func()) { _ = c.Close() },
+		"dead":     func(c *locktest.Client, _ func()) { c.Inject(locktest.Disconnect) },
 	} {
 		for first := range 2 {
 			t.Run(fmt.Sprint(name, first), func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 						cancels[i] = cancel
 						wg.Go(func() {
 							if l, err := c.RWMutex("a").Writer().Acquire(wctx); err == nil {
-								t.Errorf("writer %d passed a reader", i)
+								t.Errorf("writer %d acquired during a read lease", i)
 								locktest.Release(t, l)
 							}
 						})
@@ -146,12 +146,12 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 					end(writers[first], cancels[first])
 					time.Sleep(6 * time.Second)
 					if len(in) > 0 {
-						t.Errorf("%d readers slipped in before the writer that still waits", len(in))
+						t.Errorf("%d readers bypassed the waiting writer", len(in))
 					}
 					end(writers[1-first], cancels[1-first])
-					time.Sleep(4 * time.Second) // a heartbeat's TTL, and a little
+					time.Sleep(4 * time.Second) // just over the heartbeat TTL
 					if len(in) != 20 {
-						t.Errorf("%d of 20 readers are in, 4 s after the last writer ended", len(in))
+						t.Errorf("%d of 20 readers acquired within 4 s of the last writer leaving", len(in))
 					}
 					stop()
 					locktest.Release(t, reader)
@@ -170,7 +170,7 @@ func TestRWMutex_ReadersExpireIndependently(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		start := time.Now()
 		long := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(5*time.Second)).Reader())
-		locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second)).Reader()) // and dies
+		locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second)).Reader()) // never released
 		alive := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithAutoExtend(true)).Reader())
 		writer := cl.Client().RWMutex("a", redlock.WithWait(3500*ms)).Writer()
 		_, err := writer.Acquire(t.Context())
@@ -183,20 +183,20 @@ func TestRWMutex_ReadersExpireIndependently(t *testing.T) {
 		l, err := writer.Acquire(t.Context())
 		locktest.WantErr(t, err, nil)
 		if d := time.Since(start); d < 4948*ms || d > 5100*ms {
-			t.Errorf("the writer came in after %v", d)
+			t.Errorf("the writer acquired after %v", d)
 		}
 		locktest.Release(t, l)
 		cl.WantNoLeaks(4 * time.Second)
 	})
 }
 
-// Downgrade under contention: no writer between, waiting readers come in at once, the next writer when all have ended.
+// Waiting readers acquire right after the downgrade, and the next writer only when all have released.
 func TestDowngrade_AdmitsOnlyReaders(t *testing.T) {
 	for name, trouble := range map[string]func(cl *locktest.Cluster, c *locktest.Client){
 		"healthy":     func(*locktest.Cluster, *locktest.Client) {},
 		"one stopped": func(cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[0].Stop() },
 		"one frozen":  func(cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[2].Freeze() },
-		"one answer lost": func(_ *locktest.Cluster, c *locktest.Client) {
+		"one reply lost": func(_ *locktest.Cluster, c *locktest.Client) {
 			c.Links[1].Inject(func(op *node.Op) locktest.Fault { return locktest.Fault{DropReply: op.Kind != node.Release} })
 		},
 		"one wiped before": func(cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[0].Wipe(); time.Sleep(1100 * ms) },
@@ -224,14 +224,14 @@ func TestDowngrade_AdmitsOnlyReaders(t *testing.T) {
 				chk.Downgrade(t.Context(), rw, l, 0)
 				time.Sleep(290 * ms)
 				if n := chk.Count(); n != 11 {
-					t.Errorf("%d readers came in after the downgrade", n-1)
+					t.Errorf("%d readers acquired after the downgrade", n-1)
 				}
 				if err := l.Extend(t.Context(), time.Minute); err != nil {
 					t.Errorf("the downgraded lease cannot be extended: %v", err)
 				}
 				time.Sleep(time.Second)
 				if err := l.Verify(t.Context()); err != nil || len(chk.Grants) != 11 {
-					t.Errorf("%v; %d came in beside the downgraded lease", err, len(chk.Grants)-1)
+					t.Errorf("%v; %d acquired alongside the downgraded lease", err, len(chk.Grants)-1)
 				}
 				chk.Ended(l)
 				locktest.Release(t, l)
@@ -272,7 +272,7 @@ func TestDowngrade_RequiresWriteLease(t *testing.T) {
 	})
 }
 
-// Its doc: ErrInvalid if l is no writing lease; and after a downgrade it is none.
+// A downgraded lease is no longer a write lease.
 func TestDowngrade_RejectsSecondCall(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		rw := cl.Client().RWMutex("a")

@@ -51,7 +51,7 @@ func TestSemaphore_FIFO(t *testing.T) {
 	}
 }
 
-// Order among those who stay, one master down, another slow, and some who give up.
+// One master is down, another is slow, and some waiters cancel.
 func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 	for name, trouble := range map[string]func(cl *locktest.Cluster){
 		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
@@ -87,7 +87,7 @@ func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 					got += (c.ID + 1) % 2
 				}
 				if got != patient {
-					t.Errorf("seed %d: %d of %d patient waiters", seed, got, patient)
+					t.Errorf("seed %d: served %d of %d remaining waiters", seed, got, patient)
 				}
 				chk.WantOrder(len(chk.Grants))
 				if t.Failed() {
@@ -98,7 +98,6 @@ func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 	}
 }
 
-// A master that is wiped or restarted while a queue stands loses nothing of the order.
 func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 	for name, trouble := range map[string]func(cl *locktest.Cluster, i int){
 		"wiped":     func(cl *locktest.Cluster, i int) { cl.Nodes[i%3].Wipe() },
@@ -115,7 +114,7 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 					wg.Go(func() { chk.Use(t.Context(), c.Semaphore("a", 1), i, 1, 5*ms) })
 					time.Sleep(10 * ms)
 				}
-				for i := range 3 { // every node once, each time for longer than a heartbeat and an extension
+				for i := range 3 { // each node once, more than a heartbeat and an extension apart
 					trouble(cl, i)
 					time.Sleep(1500 * ms)
 					if err := l.Extend(t.Context(), time.Hour); err != nil {
@@ -127,7 +126,7 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 				wg.Wait()
 				chk.WantOrder(30)
 				if d := time.Since(start); d > time.Second {
-					t.Errorf("30 hand-offs took %v", d)
+					t.Errorf("30 handoffs took %v", d)
 				}
 				cl.WantNoLeaks(11 * time.Second)
 			})
@@ -171,7 +170,7 @@ func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 				_, err := s.TryAcquire(t.Context())
 				locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 				locktest.Release(t, leases[0])
-				_ = leases[0].Release(t.Context()) // twice adds nothing
+				_ = leases[0].Release(t.Context()) // a second release frees no extra permit
 				time.Sleep(200 * ms)
 				l, err := s.TryAcquire(t.Context())
 				locktest.WantErr(t, err, nil)
@@ -203,7 +202,6 @@ func TestSemaphore_CostIndependentOfLimit(t *testing.T) {
 	}
 }
 
-// Who tries, or comes new, does not pass those who wait.
 func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -239,7 +237,7 @@ func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 					mu.Unlock()
 					if l, err := c.Semaphore("a", 3).TryAcquire(ctx); err == nil {
 						if before > 0 {
-							t.Errorf("a try passed %d waiters", before)
+							t.Errorf("TryAcquire bypassed %d waiters", before)
 						}
 						locktest.Release(t, l)
 					}
@@ -276,7 +274,7 @@ func TestSemaphore_MixedLimitsLoseNoWakeup(t *testing.T) {
 					locktest.Release(t, y)
 					wg.Wait()
 					if chk.MaxIdle > 300*ms {
-						t.Errorf("nobody held any permit for %v although somebody waited", chk.MaxIdle)
+						t.Errorf("semaphore idle for %v with waiters", chk.MaxIdle)
 					}
 				}
 			})
@@ -301,19 +299,19 @@ func TestSemaphore_CallerUsesOwnLimit(t *testing.T) {
 		start := time.Now()
 		wg.Wait()
 		if d := time.Since(start); d > 12*time.Second {
-			t.Errorf("seed %d: took %v, nobody held any permit for up to %v", seed, d, chk.MaxIdle)
+			t.Errorf("seed %d: took %v, idle for up to %v", seed, d, chk.MaxIdle)
 		}
 		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
-// An attempt that finds the nodes' free slots scattered asks for one after the other. A request for an earlier one may arrive when
-// the lease has been extended in its slot, and must not move it: that slot would be free for one holder too many.
+// When the nodes' free slots differ, an attempt requests them in turn. A delayed request for an earlier slot must not
+// move a lease that has since been extended, or its slot would admit an extra holder.
 func TestSemaphore_LateAcquireDoesNotMovePermit(t *testing.T) {
 	const lease = time.Second
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		keys := []node.Keys{locktest.Keys(t, "s").For(node.Semaphore)}
-		for i, slot := range []int{0, 1} { // what others have left for a moment
+		for i, slot := range []int{0, 1} { // short-lived leftovers
 			nodetest.Ask(cl.Nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, CounterTTL: time.Hour})
 		}
 		c := cl.Client(redlock.WithTTL(lease))
@@ -333,7 +331,7 @@ func TestSemaphore_LateAcquireDoesNotMovePermit(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(450 * ms) // what was late has come
+		time.Sleep(450 * ms) // the delayed request has arrived
 		others := 0
 		for range 2 {
 			if _, err := cl.Client(redlock.WithTTL(lease)).Semaphore("s", 2).TryAcquire(t.Context()); err == nil {
@@ -362,7 +360,6 @@ func TestSemaphore_PermitsAreDistinct(t *testing.T) {
 	})
 }
 
-// Who asks with fewer permits does not starve among those who ask with more.
 func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -382,7 +379,7 @@ func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 			start := time.Now()
 			l := locktest.Acquire(t, few)
 			if d := time.Since(start); d > 2*time.Second {
-				t.Errorf("in after %v, among holds of 20 ms", d)
+				t.Errorf("acquired after %v among holds of 20 ms", d)
 			}
 			locktest.Release(t, l)
 			time.Sleep(50 * ms)
@@ -390,7 +387,7 @@ func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 		cancel()
 		wg.Wait()
 		if g := many.MaxGap(20 * ms); g > 300*ms {
-			t.Errorf("no permit was given for %v", g)
+			t.Errorf("no permit was granted for %v", g)
 		}
 	})
 }
@@ -435,11 +432,11 @@ func TestSemaphore_FillsToLimit(t *testing.T) {
 	fillSemaphore(t, 5, 40, permit)
 }
 
-// A count on every node by itself would let in a third: AB, BC, AC.
+// Counting per node would admit three holders, on AB, BC and AC.
 func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	locktest.WarmUp(t, locktest.Open(t, servers), servers) // new masters are met by a client that reaches all
+	locktest.WarmUp(t, locktest.Open(t, servers), servers) // bootstrap needs a client that reaches every master
 	dead := "redis://127.0.0.1:" + redistest.FreePort(t)
 	var handles []*redlock.Semaphore
 	for i := range servers {
@@ -452,9 +449,9 @@ func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
 		redistest.Eventually(t, "the third is refused", func() bool {
 			_, err := handles[2].TryAcquire(t.Context())
 			if err == nil {
-				t.Fatal("a third permit of two was given")
+				t.Fatal("granted a third of two permits")
 			}
-			return errors.Is(err, redlock.ErrNotAcquired) // and not because a node was slow
+			return errors.Is(err, redlock.ErrNotAcquired) // as opposed to a timeout
 		})
 		locktest.ReleaseBackground(t, first)
 		locktest.ReleaseBackground(t, second)
@@ -477,7 +474,7 @@ func TestSemaphore_AdmitsSimultaneousCallers(t *testing.T) {
 	locktest.AwaitNoLeaks(t, servers)
 }
 
-// fill lets every worker have a permit once. They keep theirs until all are in use, and fail if one more is.
+// fillSemaphore has each worker hold a permit until all are in use, and fails if the limit is exceeded.
 func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker int) redlock.Locker) {
 	t.Helper()
 	var in atomic.Int64
@@ -491,7 +488,7 @@ func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker 
 				t.Errorf("%d of %d permits are used", n, permits)
 			case n == permits:
 				select {
-				case <-full: // not the first time
+				case <-full: // already closed
 				default:
 					close(full)
 				}

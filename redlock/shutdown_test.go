@@ -34,7 +34,7 @@ func TestClose_ReleasesLeases(t *testing.T) {
 		for _, l := range leases {
 			locktest.WantEnded(t, l, redlock.ErrClosed)
 			if cause := context.Cause(l.Context()); errors.Is(cause, redlock.ErrLeaseLost) {
-				t.Errorf("cause %v, nothing was lost", cause)
+				t.Errorf("cause %v, want no lease loss", cause)
 			}
 		}
 		cl.WantLocks(3)
@@ -109,7 +109,7 @@ func TestShutdown_SecondCallHonorsContext(t *testing.T) {
 		locktest.WantElapsed(t, time.Second, func() { locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded) })
 		close(done)
 		synctest.Wait()
-		locktest.WantErr(t, c.Shutdown(ctx), nil) // it is shut down by now
+		locktest.WantErr(t, c.Shutdown(ctx), nil) // shutdown has completed
 	})
 }
 
@@ -143,7 +143,7 @@ func TestClose_UnblocksWaiters(t *testing.T) {
 func TestClose_BoundedDuringOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		if name == "wiped" {
-			continue // a wiped node answers
+			continue // a wiped node still replies
 		}
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -179,7 +179,7 @@ func TestShutdown_HonorsContext(t *testing.T) {
 func TestClose_DuringAcquire(t *testing.T) {
 	for at := time.Duration(0); at <= 80*time.Millisecond; at += 2 * time.Millisecond {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			locktest.ScatterCounters(t, cl) // so that it takes a raise as well
+			locktest.ScatterCounters(t, cl) // force a raise round
 			for i, n := range cl.Nodes {
 				n.Delay(time.Duration(30+2*i) * time.Millisecond)
 			}
@@ -291,7 +291,7 @@ func TestClose_StopsReleaseRetries(t *testing.T) {
 	})
 }
 
-// The lease has just come to its end, and an extension of it, or its withdrawal, is still under way.
+// The lease has just ended, and its extension or rollback is still in flight.
 func TestClose_AfterLossLeaksNothing(t *testing.T) {
 	tests := map[string]redlock.Option{
 		"max hold": redlock.WithMaxHold(500 * time.Millisecond),
@@ -315,14 +315,14 @@ func TestClose_AfterLossLeaksNothing(t *testing.T) {
 				if err := goleak.Find(before); err != nil {
 					t.Errorf("a closed client: %v", err)
 				}
-				time.Sleep(4 * locktest.NodeTimeout) // not yet the TTL
+				time.Sleep(4 * locktest.NodeTimeout) // less than the TTL
 				cl.WantFree()
 			})
 		})
 	}
 }
 
-// Close ends the goroutine that serves a node, waits for it, and tells what it returned.
+// Close stops each node's goroutine, waits for it and returns its error.
 func TestClose_WaitsForNodeWorkers(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		n := &slowClosingNode{Link: &locktest.Link{Node: cl.Nodes[0]}}
@@ -336,7 +336,7 @@ func TestClose_WaitsForNodeWorkers(t *testing.T) {
 	})
 }
 
-// A credentials provider may ask a cloud that does not answer, and go-redis waits for it.
+// go-redis blocks while a credentials provider waits for an unresponsive service.
 func TestClose_IgnoresHungCredentialsProvider(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
@@ -388,7 +388,7 @@ func TestShutdown_HoldsLockUntilFunctionReturns(t *testing.T) {
 		locktest.WantElapsed(t, 3*ttl, func() { locktest.WantErr(t, c.Shutdown(t.Context()), nil) })
 		locktest.WantErr(t, <-ended, nil)
 		if d := <-next; d < 3*ttl || d > 3*ttl+time.Second {
-			t.Errorf("the next one gets the lock after %v, the function worked for %v", d, 3*ttl)
+			t.Errorf("the next holder acquired after %v, the function ran for %v", d, 3*ttl)
 		}
 	})
 }
@@ -403,7 +403,7 @@ func TestShutdown_HungFunctionHoldsLockForTTL(t *testing.T) {
 			t.Errorf("the error does not name the lock and its TTL: %v", err)
 		}
 		if _, err := cl.Client().Mutex("job").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNotAcquired) {
-			t.Errorf("the lock is free under a function that still works: %v", err)
+			t.Errorf("the lock is free while the function runs: %v", err)
 		}
 		locktest.WantElapsed(t, 0, func() { locktest.WantErr(t, c.Close(), nil) })
 		began := time.Now()
@@ -497,7 +497,7 @@ func TestShutdown_StartsNoFunction(t *testing.T) {
 	})
 }
 
-// A user's client may wait for an answer for ever. The lock client ends all the same, and what it holds is free where it can be.
+// A user-supplied client may block forever. Shutdown still returns and releases the locks on the reachable masters.
 func TestShutdown_IgnoresHungUserClient(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -537,7 +537,8 @@ func (n *slowClosingNode) Serve(ctx context.Context) error {
 	return errUncleanEnd
 }
 
-// doing runs a function under the mutex "job" that goes on for a while after its context has ended, and returns when it has begun.
+// startJob runs a function under mutex "job" and returns once it has started. The function outlives its context by the
+// given time.
 func startJob(t *testing.T, c *locktest.Client, on time.Duration) (ended <-chan error) {
 	t.Helper()
 	began, result := make(chan struct{}), make(chan error, 1)
@@ -556,5 +557,5 @@ func startJob(t *testing.T, c *locktest.Client, on time.Duration) (ended <-chan 
 	return result
 }
 
-// patient is a client of the user's own kind, which is used as it is.
+// wrappedClient is a user-defined client type, which the library uses as is.
 type wrappedClient struct{ *redis.Client }

@@ -34,7 +34,7 @@ func TestInspect_ReportsHolders(t *testing.T) {
 			{"writer", rw, rw.Writer(), 1, true, "[a]"},
 		} {
 			if s := inspect(t, tt.of); s.State != redlock.StateFree || len(s.Holders) != 0 || len(s.Nodes) != 3 {
-				t.Errorf("%s that nobody has: %+v", tt.what, s)
+				t.Errorf("free %s: %+v", tt.what, s)
 			}
 			began := time.Now()
 			var leases []*redlock.Lease
@@ -49,7 +49,7 @@ func TestInspect_ReportsHolders(t *testing.T) {
 			}
 			slices.SortFunc(s.Holders, func(a, b redlock.Holder) int { return cmp.Compare(a.TTL, b.TTL) })
 			for i, h := range s.Holders {
-				// Ids never go back in time, as clocks do from one bubble to the next.
+				// IDs are monotonic, but the clock restarts in each bubble.
 				since, ttl := began.Add(time.Duration(i)*time.Second), ttl-time.Duration(tt.holds-i)*time.Second
 				if h.Label != "web-3" || h.Since.Before(since) || h.TTL != ttl || h.Nodes != 3 || h.Writes != tt.writes || fmt.Sprint(h.Names) != tt.names {
 					t.Errorf("%s: holder %+v, since %v, want %v, TTL %v", tt.what, h, h.Since, since, ttl)
@@ -57,7 +57,7 @@ func TestInspect_ReportsHolders(t *testing.T) {
 			}
 			for _, l := range leases {
 				if strings.Contains(fmt.Sprintf("%+v", s), l.Holder()) {
-					t.Errorf("%s: the status tells by what the lock can be released: %+v", tt.what, s)
+					t.Errorf("%s: the status exposes the full holder ID: %+v", tt.what, s)
 				}
 				locktest.Release(t, l)
 			}
@@ -81,7 +81,7 @@ func TestInspect_ReportsState(t *testing.T) {
 		locktest.DeleteLock(t, cl.Nodes[0], l)
 		want(redlock.StatePartial, 2, ttl)
 		locktest.DeleteLock(t, cl.Nodes[1], l)
-		want(redlock.StateSplit, 1, 0) // nobody is kept out
+		want(redlock.StateSplit, 1, 0) // blocks no caller
 		cl.Nodes[0].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
 		cl.Nodes[1].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
 		s := inspect(t, c.Mutex("b"))
@@ -101,12 +101,12 @@ func TestInspect_CountsWaiters(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if s := inspect(t, m); s.Waiting != 3 {
-			t.Errorf("%+v, want 3 who wait", s)
+			t.Errorf("%+v, want 3 waiters", s)
 		}
 		locktest.Release(t, l)
 		time.Sleep(time.Second)
 		if s := inspect(t, m); s.Waiting != 0 || s.State != redlock.StateFree {
-			t.Errorf("%+v, want nobody", s)
+			t.Errorf("%+v, want no waiters", s)
 		}
 	})
 }
@@ -128,7 +128,7 @@ func TestInspect_PartialResultDuringOutage(t *testing.T) {
 		locktest.WantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), redlock.ErrNoQuorum)
 		cl.Nodes[0].Start()
 		cl.Nodes[1].Thaw()
-		locktest.WantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), nil) // and now everywhere
+		locktest.WantErr(t, m.ForceRelease(t.Context(), s.Holders[0].ID), nil) // now on every node
 		locktest.Release(t, locktest.Acquire(t, m))
 	})
 }
@@ -161,7 +161,7 @@ func TestForceRelease_RemovesInspectedHolder(t *testing.T) {
 	})
 }
 
-// The id of a holder may come from its lease, from REDLOCK_HOLDER, or from a master, which keeps the label behind it.
+// The ID may come from a lease, from REDLOCK_HOLDER, or from a master, where the label follows it.
 func TestForceRelease_AcceptsLeaseID(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client(redlock.WithLabel("web-3")).Mutex("a")

@@ -35,7 +35,7 @@ func TestToken_IncreasesAcrossQuorums(t *testing.T) {
 	})
 }
 
-// The counters are far apart: what max-of-INCR alone gives would go back from 101 to 7.
+// With these counters, the maximum of INCR alone would drop from 101 to 7.
 func TestToken_IncreasesWithDivergedCounters(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.Unguarded
@@ -146,7 +146,7 @@ func TestToken_CounterExpiresAfterIdleTTL(t *testing.T) {
 		}
 		time.Sleep(ttl + time.Second)
 		if left := cl.Keys(func(string) bool { return true }); len(left) > 0 {
-			t.Errorf("left behind: %q", left)
+			t.Errorf("leaked keys: %q", left)
 		}
 		if next := locktest.Acquire(t, c.Mutex("a")); next.Token() <= l.Token() {
 			t.Errorf("token %d after %d, whose counter had expired", next.Token(), l.Token())
@@ -225,10 +225,10 @@ func TestToken_FailedRaiseRollsBack(t *testing.T) {
 		raise locktest.Injector
 		want  error
 	}{
-		"raise fails":           {locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), redlock.ErrNoQuorum},
-		"raise cannot be sent":  {locktest.Disconnect, redlock.ErrNoQuorum},
-		"raise is not answered": {locktest.DropReply, redlock.ErrNoQuorum},
-		"lock is gone":          {locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
+		"raise fails":          {locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), redlock.ErrNoQuorum},
+		"raise cannot be sent": {locktest.Disconnect, redlock.ErrNoQuorum},
+		"raise reply is lost":  {locktest.DropReply, redlock.ErrNoQuorum},
+		"lock is gone":         {locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -251,8 +251,7 @@ func TestToken_FailedRaiseRollsBack(t *testing.T) {
 	}
 }
 
-// The raise, and all that follows it, arrives when the lock has long had another holder.
-// Three nodes that are one master draw three numbers, of which two are never the highest.
+// Three nodes backed by one master draw three different numbers, so no quorum ever agrees on the highest.
 func TestToken_UnsettledFailsFast(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Nodes[1], cl.Nodes[2] = cl.Nodes[0].Connect(locktest.NodeTimeout), cl.Nodes[0].Connect(locktest.NodeTimeout)
@@ -261,7 +260,7 @@ func TestToken_UnsettledFailsFast(t *testing.T) {
 			_, err := c.Mutex("a").TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		}); took > 2*locktest.NodeTimeout {
-			t.Errorf("it took %v, and a node may take %v", took, locktest.NodeTimeout)
+			t.Errorf("took %v, node timeout is %v", took, locktest.NodeTimeout)
 		}
 		cl.WantFree()
 	})
@@ -304,7 +303,7 @@ func TestToken_FencesStaleWriter(t *testing.T) {
 	})
 }
 
-// One counter serves every primitive of a name, over changing quorums and clocks.
+// All primitives of a name share one counter, across changing quorums and clocks.
 func TestToken_IncreasesAcrossPrimitives(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -331,7 +330,7 @@ func TestToken_IncreasesAcrossPrimitives(t *testing.T) {
 	}
 }
 
-// I3, with no counter lost: quorums and clients' clocks may be anything. The simulation plays many more.
+// I3 holds for any quorums and client clocks if no counter is lost. The simulation covers many more schedules.
 func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -358,7 +357,7 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 	}
 }
 
-// I3, with counters lost: by expiry, and by a minority that was wiped while nothing was held.
+// I3 holds after counters expire, and after a minority is wiped while the lock is free.
 func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -369,7 +368,7 @@ func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 	lease := func() {
 		l := locktest.AcquireBackground(t, m)
 		k.record(t, l)
-		_ = l.Release(t.Context()) // a machine that is busy may have lost it
+		_ = l.Release(t.Context()) // may have expired on a busy machine
 	}
 	for i := range 12 {
 		lease()
@@ -382,14 +381,14 @@ func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 	lease()
 }
 
-// tokens checks what is handed out on one name: strictly increasing in the order of the grants, so unique too.
+// tokenChecker checks that the tokens of one name strictly increase in grant order.
 type tokenChecker struct {
 	mu   sync.Mutex
 	last fencing.Token
 	n    int
 }
 
-// take is called while the lease is held, so its order is that of the grants.
+// record must be called while l is held, so that calls are in grant order.
 func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
 	t.Helper()
 	k.mu.Lock()
@@ -401,7 +400,7 @@ func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
 	k.n++
 }
 
-// breakQuorums makes another master refuse every few milliseconds, so that quorums change.
+// rotateQuorums makes a different master fail every few milliseconds.
 func rotateQuorums(servers []*redistest.Server) (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {

@@ -20,7 +20,7 @@ import (
 	"github.com/redquorum/locks/redlock/httplock"
 )
 
-// Each caller is nearest to another healthy master, so their first attempts split the vote.
+// Each caller is nearest to a different healthy master, so their first attempts split the vote.
 func TestTry_SplitVoteHasWinner(t *testing.T) {
 	locks := map[string]func(c *locktest.Client) redlock.Locker{
 		"mutex":      func(c *locktest.Client) redlock.Locker { return c.Mutex("a") },
@@ -66,7 +66,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 	}
 }
 
-// Every master is full, but only of attempts that fail.
+// Every master is full, but only with attempts that will fail.
 func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var winners atomic.Int32
@@ -102,7 +102,7 @@ func TestTry_WaitsOnceForHungMaster(t *testing.T) {
 func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 	const free, hung = "", "hung"
 	for name, tt := range map[string]struct {
-		masters []string // their holders; the last one answers last
+		masters []string // the holder on each; the last one replies last
 		want    error
 	}{
 		"holder on the slowest master":  {[]string{"x", "y", "x"}, nil},
@@ -160,7 +160,7 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 	}
 }
 
-// Every master is full, but never twice of the same holder.
+// Every master is full, but with different holders on each attempt.
 func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c, competitor := cl.Client(), 0
@@ -198,12 +198,12 @@ func TestTry_HungMajorityTimesOut(t *testing.T) {
 			n.Freeze()
 		}
 		if d := locktest.Elapsed(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > locktest.NodeTimeout {
-			t.Errorf("a try took %v, one node may take %v", d, locktest.NodeTimeout)
+			t.Errorf("TryAcquire took %v, node timeout is %v", d, locktest.NodeTimeout)
 		}
 	})
 }
 
-// Whoever only tries leaves no ticket, held or not, node down or not.
+// TryAcquire leaves no ticket, even if the lock is held or a node is down.
 func TestTry_LeavesNoKeys(t *testing.T) {
 	t.Parallel()
 	for _, down := range []bool{false, true} {
@@ -219,7 +219,7 @@ func TestTry_LeavesNoKeys(t *testing.T) {
 				locktest.WantErr(t, err, redlock.ErrNotAcquired)
 				time.Sleep(ms)
 				if after := strings.Join(slices.Sorted(slices.Values(append(cl.Locks(), cl.LeakedKeys()...))), "\n"); after != before {
-					t.Fatalf("a try left a mark:\n%s\nbefore:\n%s", after, before)
+					t.Fatalf("TryAcquire leaked keys:\n%s\nbefore:\n%s", after, before)
 				}
 			}
 			locktest.Release(t, l)
@@ -253,7 +253,7 @@ func TestTry_BoundedWithSlowNode(t *testing.T) {
 					_, err := c.Mutex("a").TryAcquire(t.Context())
 					locktest.WantErr(t, err, redlock.ErrNotAcquired)
 				}); d > 0 {
-					t.Errorf("a try took %v, two nodes answer at once", d)
+					t.Errorf("TryAcquire took %v although two nodes reply immediately", d)
 				}
 			})
 		}
@@ -261,7 +261,7 @@ func TestTry_BoundedWithSlowNode(t *testing.T) {
 	})
 }
 
-// Two others share the nodes, so that no holder is named by a quorum and the try is repeated.
+// Two holders split the nodes, so neither has a quorum and the attempt is repeated.
 func TestTry_BoundedOnSplitVote(t *testing.T) {
 	for _, delay := range []time.Duration{0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 6 / 10, locktest.NodeTimeout * 9 / 10} {
 		t.Run(delay.String(), func(t *testing.T) {
@@ -275,8 +275,8 @@ func TestTry_BoundedOnSplitVote(t *testing.T) {
 				if d := locktest.Elapsed(func() {
 					_, err := c.Mutex("a").TryAcquire(t.Context())
 					locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) { // only a second attempt tells leftovers from competitors
-					t.Errorf("a try took %v, one node may take %v", d, locktest.NodeTimeout)
+				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) { // it takes a second attempt to tell leftovers from competitors
+					t.Errorf("TryAcquire took %v, node timeout is %v", d, locktest.NodeTimeout)
 				}
 				if n := len(c.Sent(node.Acquire)); n > 20 {
 					t.Errorf("%d rounds", n)
@@ -288,12 +288,12 @@ func TestTry_BoundedOnSplitVote(t *testing.T) {
 	}
 }
 
-// Of callers that race for a free name, somebody wins: they must not split the nodes for ever.
+// Callers that race for a free lock must not split the vote forever.
 func TestTry_RaceHasWinner(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	var clients []*redlock.Client
-	for range 3 { // whoever tries does so for as long as one node may take
+	for range 3 { // each call retries for one node timeout
 		c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(15*time.Second))
 		locktest.WarmUp(t, c, servers)
 		clients = append(clients, c)
@@ -315,7 +315,7 @@ func TestTry_RaceHasWinner(t *testing.T) {
 			}
 			wg.Wait()
 			if won.Load() == 0 {
-				t.Errorf("%s: nobody won round %d", name, round)
+				t.Errorf("%s: no winner in round %d", name, round)
 			}
 		}
 	}

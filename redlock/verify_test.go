@@ -18,7 +18,7 @@ func TestVerify_FailsIfLeaseEndsMeanwhile(t *testing.T) {
 		end  func(c *locktest.Client)
 		want error
 	}{
-		"at its maximum": {func(*locktest.Client) { time.Sleep(locktest.NodeTimeout) }, redlock.ErrLeaseLost},
+		"maximum hold reached": {func(*locktest.Client) { time.Sleep(locktest.NodeTimeout) }, redlock.ErrLeaseLost},
 		"by Shutdown": {func(c *locktest.Client) {
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
@@ -77,7 +77,7 @@ func TestVerify_ReflectsNodeState(t *testing.T) {
 					locktest.WantEnded(t, l, test.want)
 				default:
 					if l.Validity() == 0 || l.Context().Err() != nil {
-						t.Error("a lease that is not known to be lost is over")
+						t.Error("the lease ended without evidence of a loss")
 					}
 					cl.WantLocks(before)
 				}

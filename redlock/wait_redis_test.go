@@ -21,7 +21,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// Subscriptions are cut again and again on all servers: exclusion and service stay, and nothing is left.
+// Subscriptions are killed repeatedly on all servers. Mutual exclusion and progress hold, and no keys leak.
 func TestWaiters_Resubscribe(t *testing.T) {
 	t.Parallel()
 	redistest.Require(t)
@@ -48,7 +48,7 @@ func TestWaiters_Resubscribe(t *testing.T) {
 	}
 }
 
-// Without the right to any channel all still works, by the poll.
+// Without channel permissions, waiters fall back to polling.
 func TestWaiters_PollWithoutPubSub(t *testing.T) {
 	t.Parallel()
 	redistest.Require(t)
@@ -65,7 +65,7 @@ func TestWaiters_PollWithoutPubSub(t *testing.T) {
 	}
 }
 
-// How soon and how fairly a lock is handed on, and by how many commands, make bench tells.
+// "make bench" measures the latency, fairness and cost of handoffs.
 func TestWaiters_AllServedUnderContention(t *testing.T) {
 	t.Parallel()
 	for _, fair := range []bool{false, true} {
@@ -81,7 +81,7 @@ func TestWaiters_AllServedUnderContention(t *testing.T) {
 // A client that cannot win must not head the queue on the nodes that it reaches.
 func TestWaiters_NotBlockedByPartitionedClient(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections, and answers nothing
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never replies
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,14 +127,14 @@ func TestWaiters_WarnOnceWithoutPubSub(t *testing.T) {
 	deaf := locktest.OpenURLs(t, urls, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	warned := func() int { return strings.Count(log.String(), "sends no messages") }
 	takeTurns(t, 3, mutexes(append(locktest.OpenMany(t, 3, servers), deaf)...)...)
-	redistest.Eventually(t, "the log says so", func() bool { return warned() > 0 })
+	redistest.Eventually(t, "the warning is logged", func() bool { return warned() > 0 })
 	_ = deaf.Close()
 	if n := warned(); n != 1 {
 		t.Errorf("warned %d times", n)
 	}
 }
 
-// One subscription serves all who wait in one client. That one release calls one of them, a bubble shows.
+// All waiters of a client share one subscription. See also TestWaiters_ReleaseWakesOnlyOne.
 func TestWaiters_ShareSubscription(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -146,14 +146,14 @@ func TestWaiters_ShareSubscription(t *testing.T) {
 	}
 	redistest.Eventually(t, "one of each client waits", func() bool { return queueLength(servers[0]) == 20 })
 	listeners := func() int { return len(servers[0].DB.PubSubChannels(t.Context(), "*").Val()) }
-	redistest.Eventually(t, "all clients listen", func() bool { return listeners() == 20 })
+	redistest.Eventually(t, "all clients are subscribed", func() bool { return listeners() == 20 })
 	locktest.ReleaseBackground(t, lease)
 	wg.Wait()
 	locktest.AwaitNoLeaks(t, servers)
-	redistest.Eventually(t, "nobody listens any more", func() bool { return listeners() == 0 })
+	redistest.Eventually(t, "all clients have unsubscribed", func() bool { return listeners() == 0 })
 }
 
-// A waiter that died left a ticket, and a holder that died its lock: both end by themselves.
+// A crashed waiter's ticket and a crashed holder's lock both expire.
 func TestWaiters_SkipCrashedClients(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
@@ -166,11 +166,11 @@ func TestWaiters_SkipCrashedClients(t *testing.T) {
 		die()
 	}
 	locktest.ReleaseBackground(t, holder)
-	locktest.AcquireBackground(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // and never released
+	locktest.AcquireBackground(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // never released
 	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, clients[2].Mutex("x")))
 }
 
-// clientsOf returns handles of one lock, of a client each.
+// openLockers returns n handles on one lock, each from its own client.
 func openLockers(t *testing.T, kind string, n int, servers []*redistest.Server) (lockers []redlock.Locker) {
 	t.Helper()
 	for range n {
@@ -179,8 +179,7 @@ func openLockers(t *testing.T, kind string, n int, servers []*redistest.Server) 
 	return lockers
 }
 
-// takeTurns lets all of them acquire their lock, which is one, and release it, again and again, until each has had it so many
-// times. Whoever starves among the others makes the test fail.
+// takeTurns has the lockers contend for one lock until each has held it least times. Starvation fails the test.
 func takeTurns(t *testing.T, least int64, lockers ...redlock.Locker) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -203,7 +202,7 @@ func takeTurns(t *testing.T, least int64, lockers ...redlock.Locker) {
 					turns[i].Add(1)
 					inside.Unlock()
 				} else {
-					t.Error("two hold it")
+					t.Error("mutual exclusion violated")
 				}
 				locktest.ReleaseBackground(t, lease)
 			}
@@ -227,12 +226,12 @@ func mutexes(clients ...*redlock.Client) (lockers []redlock.Locker) {
 	return lockers
 }
 
-// inLine is how many wait for the mutex "x" on a server, the dead included.
+// queueLength returns the number of tickets for mutex "x", including those of crashed waiters.
 func queueLength(s *redistest.Server) int {
 	return int(s.DB.ZCard(context.Background(), "{lock:x}:redlock:mutex:line").Val())
 }
 
-// dying returns a client over the servers that dies without a word.
+// openCrashable returns a client and a function that cuts its connections permanently.
 func openCrashable(t *testing.T, servers []*redistest.Server) (c *redlock.Client, die func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())

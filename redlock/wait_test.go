@@ -13,7 +13,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// No waiter sleeps on although the lock is free; all come in, and nothing is left.
+// No wakeup is lost, every waiter is served, and no keys leak.
 func TestWaiters_ServedWithoutGaps(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -41,11 +41,11 @@ func TestWaiters_ServedWithoutGaps(t *testing.T) {
 	})
 }
 
-// The holder's keys vanish on all nodes, so no release calls anybody; only the TTL and the poll remain.
+// The holder's keys expire without a release, so waiters depend on the TTL and on polling.
 func TestWaiters_SurviveHolderCrash(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 5, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(2*time.Second))) // and dies
+		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(2*time.Second))) // never released
 		start := time.Now()
 		chk := locktest.NewChecker(t, 0)
 		var wg sync.WaitGroup
@@ -84,7 +84,7 @@ func TestWaiters_SurviveTotalDataLoss(t *testing.T) {
 	})
 }
 
-// Waiters give up at random instants, often just when it is their turn: the others lose no turn.
+// Waiters cancel at random times, often just as they are woken. The others must not lose a wakeup.
 func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -120,7 +120,7 @@ func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 			}
 		}
 		if stayed != stay {
-			t.Errorf("seed %d: %d of %d patient waiters", seed, stayed, stay)
+			t.Errorf("seed %d: served %d of %d remaining waiters", seed, stayed, stay)
 		}
 		if g := chk.MaxGap(10 * ms); g > 400*ms {
 			t.Errorf("seed %d: free for %v with waiters", seed, g)
@@ -129,7 +129,7 @@ func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 	})
 }
 
-// All waiters but the last are cancelled at the instant of the release.
+// All waiters but the last are canceled at the instant of the release.
 func TestWaiters_CancelDuringReleaseWakesNext(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -172,7 +172,7 @@ func TestWaiters_CloseDequeuesAndWakesNext(t *testing.T) {
 		for range 10 {
 			wg.Go(func() {
 				l, err := newLock(dying.Client).Acquire(t.Context())
-				if err == nil { // just before the end
+				if err == nil { // acquired just before Close
 					<-l.Context().Done()
 					err = context.Cause(l.Context())
 				}
@@ -228,7 +228,7 @@ func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
 	}
 }
 
-// An expiry sends no wake-ups, so each waiter must pass the news on.
+// An expiry publishes no wakeup, so each waiter must wake the next.
 func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		rw := cl.Client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithWait(1300*ms))
@@ -313,8 +313,8 @@ func TestWaiters_DeadUnfairOnesAddBoundedDelay(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			cancel()
 			wg.Wait()
-			if d := got.Sub(released); d > 950*ms { // for each its 100 ms, and up to 80 ms until the next one looks
-				t.Errorf("%s: in after %v, behind 5 dead of 100 ms each", kind, d)
+			if d := got.Sub(released); d > 950*ms { // 100 ms per crashed waiter, plus up to 80 ms until the next poll
+				t.Errorf("%s: acquired after %v behind 5 crashed waiters of 100 ms each", kind, d)
 			}
 		})
 	}
@@ -346,7 +346,7 @@ func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
 	}
 }
 
-// A client whose link takes longer than a reservation is not passed for ever by those that are near.
+// Nearby clients must not starve one whose latency exceeds the reservation time.
 func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 	t.Parallel()
 	for _, rtt := range []time.Duration{60 * ms, 150 * ms, 350 * ms} {
@@ -371,7 +371,7 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 					start := time.Now()
 					limited, done := context.WithTimeout(ctx, time.Minute)
 					if l, err := newLock(far.Client).Acquire(limited); err != nil {
-						t.Errorf("not in after %v: %v", time.Since(start), err)
+						t.Errorf("not acquired after %v: %v", time.Since(start), err)
 					} else {
 						if d := time.Since(start); d > 10*time.Second {
 							t.Errorf("in after %v", d)
@@ -392,7 +392,7 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 	}
 }
 
-// A long time in line costs heartbeats and a slow poll, no more; and the order is still that of arrival.
+// A long wait costs only heartbeats and a slow poll, and keeps FIFO order.
 func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -417,7 +417,7 @@ func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 		wg.Wait()
 		chk.WantOrder(8)
 		if d := time.Since(start); d > 300*ms {
-			t.Errorf("8 hand-offs took %v", d)
+			t.Errorf("8 handoffs took %v", d)
 		}
 		cl.WantNoLeaks(11 * time.Second)
 	})
@@ -435,7 +435,7 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				cl.Options = locktest.Unguarded
-				locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(5*time.Second))) // and dies
+				locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(5*time.Second))) // never released
 				chk := locktest.NewChecker(t, 0)
 				var wg sync.WaitGroup
 				for i := range 8 {
@@ -456,7 +456,7 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 				}
 				wg.Wait()
 				if d := chk.Grants[0].At.Sub(start); d > 5500*ms {
-					t.Errorf("the first came in %v after the outage", d)
+					t.Errorf("first grant %v after the outage", d)
 				}
 				if d := time.Since(start); d > 12*time.Second {
 					t.Errorf("8 holds of 1 ms were done %v after the outage", d)
@@ -467,7 +467,6 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 	}
 }
 
-// A hold that ends by its maximum, or by the client's Close, calls the next one like a release.
 func TestWaiters_WokenByMaxHoldAndClose(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -475,7 +474,7 @@ func TestWaiters_WokenByMaxHoldAndClose(t *testing.T) {
 		start := time.Now()
 		l := locktest.Acquire(t, newLock(cl.Client().Client))
 		if d := time.Since(start); d > 1000*ms {
-			t.Errorf("in after %v, the maximum is 700 ms", d)
+			t.Errorf("acquired after %v, the maximum hold is 700 ms", d)
 		}
 		locktest.Release(t, l)
 		closing := cl.Client()
@@ -484,13 +483,13 @@ func TestWaiters_WokenByMaxHoldAndClose(t *testing.T) {
 		start = time.Now()
 		locktest.Release(t, locktest.Acquire(t, newLock(cl.Client().Client)))
 		if d := time.Since(start); d > 800*ms {
-			t.Errorf("in after %v, the client was closed after 500 ms", d)
+			t.Errorf("acquired after %v, the client was closed after 500 ms", d)
 		}
 		cl.WantNoLeaks(11 * time.Second)
 	})
 }
 
-// However many wait in however many clients, a release costs one message of each node.
+// A release costs one message per node, regardless of the number of waiters and clients.
 func TestWaiters_ReleaseWakesOnlyOne(t *testing.T) {
 	t.Parallel()
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -520,7 +519,7 @@ func TestWaiters_ReleaseWakesOnlyOne(t *testing.T) {
 				t.Fatalf("%d messages of one node for one release", n)
 			}
 			if len(got) > 1 {
-				t.Fatal("two hold it")
+				t.Fatal("mutual exclusion violated")
 			}
 			if len(got) == 1 {
 				l = <-got

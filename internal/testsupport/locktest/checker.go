@@ -13,9 +13,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-const Reader = -1 // the permits of a reader's claim
+// Reader is the value of [Grant.Permits] for a read lease.
+const Reader = -1
 
-// claim is one lease as the watch sees it. permits is 0 for a mutex, group or writer, −1 for a reader.
+// A Grant is a lease recorded by a [Checker]. Permits is the semaphore's size, 0 for an exclusive lock, or [Reader].
 type Grant struct {
 	Lease   *redlock.Lease
 	ID      int
@@ -23,7 +24,8 @@ type Grant struct {
 	At      time.Time
 }
 
-// watch checks exclusion and tokens of one name (all claims are taken to be of one name and primitive).
+// A Checker verifies mutual exclusion and token order for one lock. Goroutines may record leases concurrently; the
+// fields, gaps and order may be read only while none does.
 type Checker struct {
 	t    *testing.T
 	seed uint64
@@ -34,11 +36,11 @@ type Checker struct {
 	tokens     map[fencing.Token]bool
 	maxToken   fencing.Token
 	MaxHolders int
-	freeSince  time.Time     // since when nobody has held it
-	MaxIdle    time.Duration // the longest time for which nobody held it, between two grants
+	freeSince  time.Time
+	MaxIdle    time.Duration // longest time without a holder between two grants
 }
 
-// downgrade counts the lease as a reader's from the first send on.
+// Downgrade downgrades l, counting it as a reader from the start of the call.
 func (chk *Checker) Downgrade(ctx context.Context, rw *redlock.RWMutex, l *redlock.Lease, id int) {
 	token := l.Token()
 	chk.mu.Lock()
@@ -52,7 +54,7 @@ func (chk *Checker) Downgrade(ctx context.Context, rw *redlock.RWMutex, l *redlo
 	chk.check()
 }
 
-// wander is one acquire with a random limit, a random hold, and sometimes no release.
+// UseRandomly acquires with a random timeout, holds for a random time, and sometimes abandons the lease.
 func (chk *Checker) UseRandomly(ctx context.Context, lk redlock.Locker, id, permits int, rnd *rand.Rand) {
 	attempt, cancel := context.WithTimeout(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
 	defer cancel()
@@ -74,7 +76,7 @@ func (chk *Checker) UseRandomly(ctx context.Context, lk redlock.Locker, id, perm
 	case 1:
 		_ = l.Extend(ctx, time.Duration(500+rnd.IntN(1500))*time.Millisecond)
 	case 2:
-		l.StopAutoExtend() // and forget it
+		l.StopAutoExtend() // abandon the lease
 		return
 	}
 	Sleep(l.Context(), time.Duration(rnd.IntN(100))*time.Millisecond)
@@ -82,13 +84,14 @@ func (chk *Checker) UseRandomly(ctx context.Context, lk redlock.Locker, id, perm
 	_ = l.Release(ctx)
 }
 
-// floor is the greatest token handed out so far: what is acquired from now on must have a greater one.
+// TokenFloor returns the highest token so far, which every later acquire must exceed.
 func (chk *Checker) TokenFloor() fencing.Token {
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
 	return chk.maxToken
 }
 
+// Granted records and checks a grant. floor is the result of [Checker.TokenFloor] before the acquire.
 func (chk *Checker) Granted(c Grant, floor fencing.Token) {
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
@@ -97,10 +100,10 @@ func (chk *Checker) Granted(c Grant, floor fencing.Token) {
 		chk.t.Errorf("seed %d, %v: token %d twice", chk.seed, c.At, c.Lease.Token())
 	}
 	if c.Permits == 0 {
-		floor = max(floor, chk.maxToken) // exclusive: whatever was granted so far came earlier
+		floor = max(floor, chk.maxToken) // an exclusive grant follows all earlier ones
 	}
 	if c.Lease.Token() <= floor {
-		chk.t.Errorf("seed %d, %v: token %d of %d, but %d had been handed out before", chk.seed, c.At, c.Lease.Token(), c.ID, floor)
+		chk.t.Errorf("seed %d, %v: token %d for waiter %d, want more than %d", chk.seed, c.At, c.Lease.Token(), c.ID, floor)
 	}
 	if len(chk.live) == 0 && len(chk.Grants) > 0 {
 		chk.MaxIdle = max(chk.MaxIdle, c.At.Sub(chk.freeSince))
@@ -143,6 +146,7 @@ func (chk *Checker) check() {
 	}
 }
 
+// Ended records that l is about to be released.
 func (chk *Checker) Ended(l *redlock.Lease) {
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
@@ -152,7 +156,7 @@ func (chk *Checker) Ended(l *redlock.Lease) {
 	}
 }
 
-// use acquires, holds for d, and releases; false if it was not acquired.
+// Use acquires the lock, holds it for d and releases it. It reports whether the acquire succeeded.
 func (chk *Checker) Use(ctx context.Context, lk redlock.Locker, id, permits int, d time.Duration) bool {
 	floor := chk.TokenFloor()
 	l, err := lk.Acquire(ctx)
@@ -169,12 +173,12 @@ func (chk *Checker) Use(ctx context.Context, lk redlock.Locker, id, permits int,
 	return true
 }
 
-// gap returns the longest time between two grants, less the hold.
+// MaxGap returns the longest of [Checker.Gaps], or zero.
 func (chk *Checker) MaxGap(hold time.Duration) time.Duration {
 	return slices.Max(append(chk.Gaps(hold), 0))
 }
 
-// gaps returns the times between two grants, less the hold, the longest first.
+// Gaps returns the intervals between consecutive grants minus hold, longest first.
 func (chk *Checker) Gaps(hold time.Duration) (all []time.Duration) {
 	for i := 1; i < len(chk.Grants); i++ {
 		all = append(all, chk.Grants[i].At.Sub(chk.Grants[i-1].At)-hold)
@@ -183,8 +187,8 @@ func (chk *Checker) Gaps(hold time.Duration) (all []time.Duration) {
 	return all
 }
 
-// wantOrder checks that n were granted, in the order of their ids; readers beside readers in any order, and permits that are
-// free together almost: one of two that nodes grant side by side may have to settle its slot or its token first.
+// WantOrder checks that n leases were granted in ID order. Readers may overtake each other. Permits get 100 ms of
+// slack, since one of two concurrent grants may need another round to settle its slot or token.
 func (chk *Checker) WantOrder(n int) {
 	chk.t.Helper()
 	if len(chk.Grants) != n {
@@ -204,6 +208,7 @@ func (chk *Checker) WantOrder(n int) {
 	}
 }
 
+// NewChecker returns a checker that includes seed in its failure messages.
 func NewChecker(t *testing.T, seed uint64) *Checker {
 	t.Helper()
 	return &Checker{t: t, seed: seed, live: map[*redlock.Lease]Grant{}, tokens: map[fencing.Token]bool{}}

@@ -21,30 +21,32 @@ import (
 // NodeTimeout is the timeout of every in-memory node.
 const NodeTimeout = 100 * time.Millisecond
 
-// world is a set of masters in memory, under the clock of a bubble.
+// A Cluster is a set of in-memory masters in a synctest bubble.
 type Cluster struct {
 	T       *testing.T
 	Nodes   []*memnode.Node
-	Options []redlock.ClientOption // of all clients that come
+	Options []redlock.ClientOption // applied to clients created afterward
 }
 
-// client returns a client over the masters, with lines of its own to them.
+// Client returns a client with its own links to the masters. It is closed when the test ends.
 func (cl *Cluster) Client(opts ...redlock.ClientOption) *Client {
 	cl.T.Helper()
 	return cl.ClientWithClock(drift.Plain{}, opts...)
 }
 
+// ClientWithClock is like [Cluster.Client] with the given clock.
 func (cl *Cluster) ClientWithClock(clock drift.Clock, opts ...redlock.ClientOption) *Client {
 	cl.T.Helper()
 	return cl.NewClient(clock, append([]redlock.ClientOption{redlock.WithNodeTimeout(NodeTimeout)}, opts...)...)
 }
 
-// tiny returns a client for TTLs that the limit does not fit into.
+// ShortTTLClient returns a client for TTLs that are too short for [NodeTimeout].
 func (cl *Cluster) ShortTTLClient(opts ...redlock.ClientOption) *Client {
 	cl.T.Helper()
 	return cl.NewClient(drift.Plain{}, opts...)
 }
 
+// NewClient is like [Cluster.ClientWithClock], but keeps the library's default node timeout.
 func (cl *Cluster) NewClient(clock drift.Clock, opts ...redlock.ClientOption) *Client {
 	cl.T.Helper()
 	p := &Client{}
@@ -63,24 +65,25 @@ func (cl *Cluster) NewClient(clock drift.Clock, opts ...redlock.ClientOption) *C
 	return p
 }
 
-// majority is the least number of nodes that decide.
+// Majority returns the first nodes that form a quorum.
 func (cl *Cluster) Majority() []*memnode.Node { return cl.Nodes[:len(cl.Nodes)/2+1] }
 
-// minority is the greatest number of nodes that may fail.
+// Minority returns the first nodes, as many as can fail without losing the quorum.
 func (cl *Cluster) Minority() []*memnode.Node { return cl.Nodes[:(len(cl.Nodes)-1)/2] }
 
-// locks returns the locks on all nodes, of names under the default prefix.
+// Locks returns the lock keys under the default prefix on all nodes.
 func (cl *Cluster) Locks() []string {
 	return cl.Keys(func(k string) bool { return strings.HasPrefix(k, "lock:") })
 }
 
-// litter returns everything that is neither a lock nor what must outlive it: a fencing counter, the last number of a line.
+// LeakedKeys returns all keys other than locks and what outlives them: fencing counters and waiter metadata.
 func (cl *Cluster) LeakedKeys() []string {
 	return cl.Keys(func(k string) bool {
 		return !strings.HasPrefix(k, "lock:") && !IsCounterKey(k) && !strings.HasSuffix(k, ":seats")
 	})
 }
 
+// Keys returns "NODE KEY" for each key that satisfies want, excluding restart records.
 func (cl *Cluster) Keys(want func(k string) bool) (found []string) {
 	for _, n := range cl.Nodes {
 		for _, k := range n.Keys() {
@@ -92,16 +95,16 @@ func (cl *Cluster) Keys(want func(k string) bool) (found []string) {
 	return found
 }
 
-// wantFree checks that no lock is on any node.
+// WantFree checks that no node stores a lock.
 func (cl *Cluster) WantFree() {
 	cl.T.Helper()
 	synctest.Wait()
 	if left := cl.Locks(); len(left) > 0 {
-		cl.T.Errorf("left behind: %q", left)
+		cl.T.Errorf("leaked keys: %q", left)
 	}
 }
 
-// wantLocks checks that so many nodes hold some lock.
+// WantLocks checks that the nodes store n lock keys in total.
 func (cl *Cluster) WantLocks(n int) {
 	cl.T.Helper()
 	synctest.Wait()
@@ -110,7 +113,7 @@ func (cl *Cluster) WantLocks(n int) {
 	}
 }
 
-// bare returns a lease that only the first two of three nodes know of.
+// AcquireBareQuorum returns a lease that is stored on only the first two of three nodes.
 func (cl *Cluster) AcquireBareQuorum(newLock Factory, opts ...redlock.Option) *redlock.Lease {
 	cl.T.Helper()
 	c := cl.Client()
@@ -118,7 +121,7 @@ func (cl *Cluster) AcquireBareQuorum(newLock Factory, opts ...redlock.Option) *r
 	return Acquire(cl.T, newLock(c.Client, opts...))
 }
 
-// rollingRestart restarts the given masters without their data, 15 s apart, and checks that other names stay available.
+// RollingRestart restarts the given masters without their data, 15 s apart, and checks that other names stay available.
 func (cl *Cluster) RollingRestart(masters ...int) {
 	cl.T.Helper()
 	c := cl.Client()
@@ -129,31 +132,30 @@ func (cl *Cluster) RollingRestart(masters ...int) {
 	}
 }
 
-// slowClient returns a client that tolerates round trips of several seconds.
+// SlowClient returns a client that tolerates round trips of several seconds.
 func (cl *Cluster) SlowClient() *Client {
 	return cl.Client(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
 }
 
-// wantIdle checks that nothing but fencing counters is left, once every TTL and heartbeat has passed.
+// WantNoLeaks sleeps for after, then checks that no locks or leaked keys remain.
 func (cl *Cluster) WantNoLeaks(after time.Duration) {
 	cl.T.Helper()
 	time.Sleep(after)
 	synctest.Wait()
 	if left := append(cl.Locks(), cl.LeakedKeys()...); len(left) > 0 {
-		cl.T.Errorf("left behind %v after all is over: %d keys, as %q", after, len(left), left[:min(6, len(left))])
+		cl.T.Errorf("after %v, %d keys leaked, including %q", after, len(left), left[:min(6, len(left))])
 	}
 }
 
-// unguarded is for worlds in which masters come back that have forgotten nothing, or nothing that matters, and in which more
-// of them do so than may be in quarantine.
+// Unguarded disables the restart guard, for tests that restart a majority without losing relevant data.
 var Unguarded = []redlock.ClientOption{redlock.WithRestartGuard(false)}
 
-// maxTTL is for worlds in which masters forget: none is in quarantine for longer.
+// MaxTTL sets the TTL and the maximum TTL to d, which bounds the quarantine.
 func MaxTTL(d time.Duration) []redlock.ClientOption {
 	return []redlock.ClientOption{redlock.WithTTL(d), redlock.WithMaxTTL(d)}
 }
 
-// bubble runs f over n masters in a bubble of its own.
+// Run calls f with a cluster of n masters in a new synctest bubble.
 func Run(t *testing.T, n int, f func(t *testing.T, cl *Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -168,7 +170,7 @@ func Run(t *testing.T, n int, f func(t *testing.T, cl *Cluster)) {
 	})
 }
 
-// forgetting bubbles have masters that forget, and clients whose leases last a minute at most.
+// RunWithDefaultMaxTTL is like [Run], but clients keep the default maximum TTL of one minute.
 func RunWithDefaultMaxTTL(t *testing.T, n int, f func(t *testing.T, cl *Cluster)) {
 	t.Helper()
 	Run(t, n, func(t *testing.T, cl *Cluster) {
@@ -177,34 +179,34 @@ func RunWithDefaultMaxTTL(t *testing.T, n int, f func(t *testing.T, cl *Cluster)
 	})
 }
 
-// deploy makes the node one that remembers, as the first client does.
+// bootstrap initializes the node's restart record, as the first client would.
 func bootstrap(n node.Node) {
 	guard := node.NewRestartGuard("lock", time.Minute)
 	seen := nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard}).Restart.Record
 	nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard, Expected: seen})
 }
 
-// peer is a client with its lines to the masters.
+// A Client is a [redlock.Client] with one [Link] per master.
 type Client struct {
 	*redlock.Client
 	Links []*Link
 }
 
-// sent returns the operations of that kind on the first line.
+// Sent returns the operations of the given kind on the first link.
 func (p *Client) Sent(kind node.Kind) []SentOp { return p.Links[0].Sent(kind) }
 
-// meddle sets the meddler of all lines, or of none if f is nil.
+// Inject calls [Link.Inject] on every link.
 func (p *Client) Inject(f Injector) {
 	for _, l := range p.Links {
 		l.Inject(f)
 	}
 }
 
-// busy makes every node take a time for each operation, one after the other: what comes faster waits in the client's queue.
+// Throttle makes every link send one operation per interval. Excess operations queue in the client.
 func (p *Client) Throttle(each time.Duration) {
 	for _, l := range p.Links {
 		var mu sync.Mutex
-		var free time.Time // when all that came before is done
+		var free time.Time // when the backlog is drained
 		l.Inject(func(*node.Op) Fault {
 			mu.Lock()
 			defer mu.Unlock()
@@ -218,13 +220,13 @@ func (p *Client) Throttle(each time.Duration) {
 	}
 }
 
-// hold lets somebody hold the lock for as long as the bubble lives.
+// Hold acquires mutex "a" for 24 hours through a new client.
 func Hold(t *testing.T, cl *Cluster) *redlock.Lease {
 	t.Helper()
 	return Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(24*time.Hour)))
 }
 
-// scatterCounters makes every node's counter another.
+// ScatterCounters gives lock "a" a different fencing counter on each node, which forces a raise.
 func ScatterCounters(t *testing.T, cl *Cluster) {
 	t.Helper()
 	for i, n := range cl.Nodes {

@@ -10,7 +10,7 @@ import (
 // A Factory returns a handle on a fixed lock.
 type Factory = func(c *redlock.Client, opts ...redlock.Option) redlock.Locker
 
-// kinds are all primitives whose leases exclude each other, on one name.
+// ExclusiveKinds has a factory for every exclusive primitive. All of them lock the name "a".
 var ExclusiveKinds = map[string]Factory{
 	"mutex": func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Mutex("a", o...) },
 	"fair": func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
@@ -24,9 +24,10 @@ var ExclusiveKinds = map[string]Factory{
 	"writer":     func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Writer() },
 }
 
+// FairKinds lists the keys of [ExclusiveKinds] that serve waiters in FIFO order.
 var FairKinds = []string{"fair", "fair group", "one permit", "writer"}
 
-// rivals are pairs of locks that exclude each other.
+// ConflictingPairs returns pairs of mutually exclusive locks.
 func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
 	pairs := map[string][2]Factory{}
 	for kind, newLock := range ExclusiveKinds {
@@ -38,6 +39,7 @@ func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Optio
 	return pairs
 }
 
+// RunEachKind calls [Run] in a parallel subtest for each of [ExclusiveKinds].
 func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
 	t.Helper()
 	for _, kind := range []string{"mutex", "fair", "group", "fair group", "one permit", "writer"} {

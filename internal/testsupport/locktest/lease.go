@@ -10,12 +10,13 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// valid is the validity of a lease of d at the instant at which its round was sent.
+// Validity returns the validity of a lease with TTL d at the start of its round.
 func Validity(d time.Duration) time.Duration { return drift.Validity(d, 0, 0.01) }
 
-// nothing is a function to run under a lock.
+// Noop is a critical section that does nothing.
 func Noop(context.Context) error { return nil }
 
+// Acquire acquires l with the test's context, or fails the test.
 func Acquire(t testing.TB, l redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.Acquire(t.Context())
@@ -25,6 +26,7 @@ func Acquire(t testing.TB, l redlock.Locker) *redlock.Lease {
 	return lease
 }
 
+// Release releases l, or fails the test.
 func Release(t testing.TB, l *redlock.Lease) {
 	t.Helper()
 	if err := l.Release(t.Context()); err != nil {
@@ -32,6 +34,7 @@ func Release(t testing.TB, l *redlock.Lease) {
 	}
 }
 
+// AcquireBackground is like [Acquire] with a context that is never canceled.
 func AcquireBackground(t testing.TB, l redlock.Locker) *redlock.Lease {
 	t.Helper()
 	lease, err := l.Acquire(context.Background())
@@ -48,6 +51,7 @@ func ReleaseBackground(t testing.TB, l *redlock.Lease) {
 	}
 }
 
+// WantErr fails the test unless err matches want and none of not. A nil want requires success.
 func WantErr(t testing.TB, err, want error, not ...error) {
 	t.Helper()
 	if !errors.Is(err, want) {
@@ -60,14 +64,14 @@ func WantErr(t testing.TB, err, want error, not ...error) {
 	}
 }
 
-// wantOver checks that the lease is over, in every way in which it can be asked; of whatever cause if that is nil.
+// WantEnded checks that validity, deadline and context all show that l has ended. A nil cause matches any.
 func WantEnded(t testing.TB, l *redlock.Lease, cause error) {
 	t.Helper()
 	if v := l.Validity(); v != 0 {
-		t.Errorf("validity %v of a lease that is over", v)
+		t.Errorf("ended lease has validity %v", v)
 	}
 	if u := l.Until(); u.After(time.Now()) {
-		t.Errorf("deadline %v ahead of a lease that is over", time.Until(u))
+		t.Errorf("ended lease has its deadline in %v", time.Until(u))
 	}
 	select {
 	case <-l.Context().Done():
@@ -75,11 +79,11 @@ func WantEnded(t testing.TB, l *redlock.Lease, cause error) {
 			t.Errorf("cause %v, want %v", c, cause)
 		}
 	default:
-		t.Error("the context of a lease that is over is not done")
+		t.Error("ended lease has a live context")
 	}
 }
 
-// wantHeld checks that the lease is held, and for how long yet.
+// WantHeld checks that l is held with exactly the given validity.
 func WantHeld(t testing.TB, l *redlock.Lease, validity time.Duration) {
 	t.Helper()
 	if v := l.Validity(); v != validity {
@@ -89,11 +93,11 @@ func WantHeld(t testing.TB, l *redlock.Lease, validity time.Duration) {
 		t.Errorf("deadline in %v, want %v", u, validity)
 	}
 	if err := l.Context().Err(); err != nil {
-		t.Errorf("the context of a lease that is held: %v", err)
+		t.Errorf("held lease has a done context: %v", err)
 	}
 }
 
-// wantAttempt checks the result of TryAcquire, and releases the lock.
+// WantTry checks the result of TryAcquire, and releases the lock.
 func WantTry(t *testing.T, lock redlock.Locker, want error) {
 	t.Helper()
 	l, err := lock.TryAcquire(t.Context())
@@ -103,7 +107,7 @@ func WantTry(t *testing.T, lock redlock.Locker, want error) {
 	}
 }
 
-// wantExclusive checks at every interval that rival cannot acquire the mutex of l, until l expires.
+// WantExclusive checks at every interval that rival cannot acquire the mutex of l, until l expires.
 func WantExclusive(t *testing.T, l *redlock.Lease, rival *Client, interval time.Duration) {
 	t.Helper()
 	for ; l.Validity() > 0; time.Sleep(interval) {
@@ -113,7 +117,7 @@ func WantExclusive(t *testing.T, l *redlock.Lease, rival *Client, interval time.
 	}
 }
 
-// tryUnrelated acquires and releases an uncontended lock.
+// TryUnrelated acquires and releases an uncontended lock.
 func TryUnrelated(t *testing.T, c *Client) error {
 	t.Helper()
 	l, err := c.Mutex("unrelated").TryAcquire(t.Context())

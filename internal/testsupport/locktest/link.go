@@ -11,26 +11,29 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 )
 
+// ErrReplyLost is the error of calls that a [Link] fails.
 var ErrReplyLost = errors.New("answer lost")
 
-// line is what lies between one client and one master.
+// A Link connects one client to one master. It records calls and injects faults.
 type Link struct {
 	*memnode.Node
 
-	Messages  atomic.Int64 // messages
+	Messages  atomic.Int64 // Pub/Sub messages received
 	mu        sync.Mutex
 	log       []SentOp
 	injector  Injector
-	delayed   []*node.Call // delayed, in order
-	deliverMu sync.Mutex   // held while one of them is handed on
+	delayed   []*node.Call // FIFO
+	deliverMu sync.Mutex   // serializes the delivery of delayed calls
 }
 
+// Inject applies f to later calls. A nil f heals the link.
 func (l *Link) Inject(f Injector) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.injector = f
 }
 
+// Sent returns the recorded operations of the given kind.
 func (l *Link) Sent(kind node.Kind) (found []SentOp) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,13 +45,14 @@ func (l *Link) Sent(kind node.Kind) (found []SentOp) {
 	return found
 }
 
+// Calls returns the number of recorded operations.
 func (l *Link) Calls() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.log)
 }
 
-// Listen counts what is heard.
+// Listen subscribes to the channel and counts its messages.
 func (l *Link) Listen(channel string, heard func(message string), state func(err error)) (stop func()) {
 	return l.Node.Listen(channel, func(message string) {
 		l.Messages.Add(1)
@@ -56,13 +60,14 @@ func (l *Link) Listen(channel string, heard func(message string), state func(err
 	}, state)
 }
 
-// Serve leaves the master to its other clients. Nothing is sent after ctx has ended.
+// Serve disconnects the link when ctx is done. The master keeps serving other clients.
 func (l *Link) Serve(ctx context.Context) error {
 	<-ctx.Done()
 	l.Inject(Disconnect)
 	return nil
 }
 
+// Put records the call and delivers it, subject to the injected fault.
 func (l *Link) Put(c *node.Call) {
 	l.mu.Lock()
 	l.log = append(l.log, SentOp{*c.Op, time.Now()})
@@ -110,40 +115,44 @@ func (l *Link) deliverNext() {
 	l.mu.Lock()
 	c := l.delayed[0]
 	l.delayed = l.delayed[1:]
-	l.mu.Unlock() // its answer may put a call of its own
+	l.mu.Unlock() // the reply may reenter Put
 	l.Node.Put(c)
 }
 
+// SentOp is an operation recorded by a [Link].
 type SentOp struct {
 	Op node.Op
 	At time.Time
 }
 
-// fault is what a line does to a call instead of handing it on.
+// A Fault describes how a [Link] disturbs a call. The zero value delivers it normally.
 type Fault struct {
-	Vote      *node.Vote    // answer with it, and don't bother the node
-	DropReply bool          // hand it on, and lose the answer
-	Delay     time.Duration // send it, and deliver it only then
-	Queue     time.Duration // send it only then
-	Late      time.Duration // send it, lose the answer, and deliver it only then
+	Vote      *node.Vote    // reply with this vote instead of calling the node
+	DropReply bool          // deliver the call and drop the reply
+	Delay     time.Duration // send now, deliver after this time
+	Queue     time.Duration // keep the call unsent for this time
+	Late      time.Duration // like Delay, but also drop the reply
 }
 
+// Injector chooses the fault for an operation.
 type Injector func(op *node.Op) Fault
 
+// Reply returns an [Injector] that answers every call with v.
 func Reply(v node.Vote) Injector { return func(*node.Op) Fault { return Fault{Vote: &v} } }
 
+// DropReply is an [Injector] that delivers every call and drops its reply.
 func DropReply(*node.Op) Fault { return Fault{DropReply: true} }
 
-// cut is a line that nothing can be sent over.
+// Disconnect is an [Injector] that fails every call as unsent.
 func Disconnect(*node.Op) Fault {
 	v := node.NotSent(ErrReplyLost)
 	return Fault{Vote: &v}
 }
 
-// latency delays every call by d.
+// Latency delays every call by d.
 func Latency(d time.Duration) Injector { return func(*node.Op) Fault { return Fault{Delay: d} } }
 
-// only applies f to operations of that kind.
+// Only restricts f to operations of the given kind.
 func Only(kind node.Kind, f Injector) Injector {
 	return func(op *node.Op) Fault {
 		if op.Kind == kind {
@@ -153,7 +162,7 @@ func Only(kind node.Kind, f Injector) Injector {
 	}
 }
 
-// telling applies f only to what tells a master how long it must be silent.
+// OnlyResolutions restricts f to the operations that resolve a quarantine.
 func OnlyResolutions(f Injector) Injector {
 	return func(op *node.Op) Fault {
 		if op.Expected != "" {
@@ -163,13 +172,14 @@ func OnlyResolutions(f Injector) Injector {
 	}
 }
 
+// InjectAll applies f to each client's link to node i.
 func InjectAll(clients []*Client, i int, f Injector) {
 	for _, c := range clients {
 		c.Links[i].Inject(f)
 	}
 }
 
-// onward hands the answer to a call on to another.
+// forwarder passes a reply on to the original call.
 type forwarder struct{ call *node.Call }
 
 func (o forwarder) Reply(c *node.Call) {

@@ -11,7 +11,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// faults are the ways in which a minority may fail.
+// NodeFaults lists the ways in which a node can fail.
 var NodeFaults = map[string]func(n *memnode.Node){
 	"stopped": (*memnode.Node).Stop,
 	"frozen":  (*memnode.Node).Freeze,
@@ -19,11 +19,11 @@ var NodeFaults = map[string]func(n *memnode.Node){
 	"wiped":   (*memnode.Node).Wipe,
 }
 
-// losses are the ways in which a master forgets a lock.
+// DataLosses lists the ways in which a master can lose a lock.
 var DataLosses = map[string]func(n *memnode.Node){
 	"flushed":         (*memnode.Node).Wipe,
 	"restarted empty": func(n *memnode.Node) { n.Stop(); n.Wipe(); n.Start() },
-	"restarted with what it had before": func(n *memnode.Node) {
+	"restarted from an old snapshot": func(n *memnode.Node) {
 		n.Stop()
 		for _, key := range n.Keys() {
 			if !IsRestartKey(key) {
@@ -34,14 +34,17 @@ var DataLosses = map[string]func(n *memnode.Node){
 	},
 }
 
+// Wipe deletes all data on the nodes.
 func Wipe[N interface{ Wipe() }](nodes []N) {
 	for _, n := range nodes {
 		n.Wipe()
 	}
 }
 
+// RestartEmpty restarts the node without its data.
 func RestartEmpty(n *memnode.Node) { DataLosses["restarted empty"](n) }
 
+// Evict deletes the keys that end in suffix.
 func Evict(nodes []*memnode.Node, suffix string) {
 	for _, n := range nodes {
 		for _, key := range n.Keys() {
@@ -52,6 +55,7 @@ func Evict(nodes []*memnode.Node, suffix string) {
 	}
 }
 
+// Keys returns the keys of a lock under the default prefix.
 func Keys(t testing.TB, name string) node.Keys {
 	t.Helper()
 	keys, err := node.NewKeys("lock", name)
@@ -61,18 +65,19 @@ func Keys(t testing.TB, name string) node.Keys {
 	return keys
 }
 
-// take sets the lock on one node for somebody who is not a client of ours.
+// SetLock acquires a lock directly on one node, bypassing the client.
 func SetLock(t testing.TB, n node.Node, name, holder string, ttl time.Duration) node.Vote {
 	t.Helper()
 	return nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{Keys(t, name)}, Holder: holder, TTL: ttl, CounterTTL: time.Hour})
 }
 
-// drop removes the lease's lock from one node.
+// DeleteLock removes the lease's lock from one node.
 func DeleteLock(t testing.TB, n node.Node, l *redlock.Lease) {
 	t.Helper()
 	DeleteMember(t, n, l, l.Name())
 }
 
+// DeleteLocks calls [DeleteLock] for each node.
 func DeleteLocks[N node.Node](t *testing.T, nodes []N, l *redlock.Lease) {
 	t.Helper()
 	for _, n := range nodes {
@@ -80,7 +85,7 @@ func DeleteLocks[N node.Node](t *testing.T, nodes []N, l *redlock.Lease) {
 	}
 }
 
-// dropName removes one of the lease's locks from one node.
+// DeleteMember removes one of the lease's locks from one node.
 func DeleteMember(t testing.TB, n node.Node, l *redlock.Lease, name string) {
 	t.Helper()
 	if holder := LockValue(t, n, name); node.IDOf(holder) == l.Holder() {
@@ -88,13 +93,13 @@ func DeleteMember(t testing.TB, n node.Node, l *redlock.Lease, name string) {
 	}
 }
 
-// holds tells whether the node has the lock for that holder.
+// HasLock reports whether the node stores the lock for holder.
 func HasLock(t testing.TB, n node.Node, name, holder string) bool {
 	t.Helper()
 	return node.IDOf(LockValue(t, n, name)) == holder
 }
 
-// value is what the node has of the lock: its holder's id and label.
+// LockValue returns the holder ID and label that the node stores for the lock, or "" if it is free.
 func LockValue(t testing.TB, n node.Node, name string) string {
 	t.Helper()
 	v := nodetest.Ask(n, &node.Op{Kind: node.Inspect, Keys: []node.Keys{Keys(t, name)}})
@@ -104,7 +109,7 @@ func LockValue(t testing.TB, n node.Node, name string) string {
 	return v.View.Holds[0].Holder
 }
 
-// left is what is left of the lock's life on the node, whoever holds it.
+// LockTTL returns the lock's remaining TTL on the node. It fails the test if the lock is free.
 func LockTTL(t testing.TB, n node.Node, name string) time.Duration {
 	t.Helper()
 	v := SetLock(t, n, name, "prober", time.Millisecond)
@@ -114,7 +119,8 @@ func LockTTL(t testing.TB, n node.Node, name string) time.Duration {
 	return v.TTL
 }
 
+// IsCounterKey reports whether key is a fencing counter.
 func IsCounterKey(key string) bool { return strings.HasSuffix(key, ":redlock:fence") }
 
-// isRecord reports whether the key is that of a master's record of itself, which stays for ever.
+// IsRestartKey reports whether key belongs to a master's restart record, which never expires.
 func IsRestartKey(key string) bool { return strings.Contains(key, ":redlock:node") }

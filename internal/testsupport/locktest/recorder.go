@@ -15,10 +15,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// lines is what a client logs.
+// Log captures a client's log output.
 type Log struct{ redistest.Log }
 
-// logger writes what happened, without the times.
+// Option directs a client's log to l, omitting timestamps and durations.
 func (l *Log) Option() redlock.ClientOption {
 	return redlock.WithLogger(slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey || a.Key == "after" {
@@ -28,13 +28,14 @@ func (l *Log) Option() redlock.ClientOption {
 	}})))
 }
 
-// since returns the lines that came after the first n.
+// Since calls [Settle] and returns all but the first n lines.
 func (l *Log) Since(n int) (news []string) {
 	Settle()
 	all := strings.Split(strings.TrimSpace(l.String()), "\n")
 	return all[min(n, len(all)):]
 }
 
+// WantLines checks that the log lines equal want.
 func WantLines(t *testing.T, got []string, want ...string) {
 	t.Helper()
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
@@ -42,13 +43,14 @@ func WantLines(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// diary is an observer that keeps what it was told.
+// A Recorder is an observer that stores its events. Its fields may be read only while none are being delivered.
 type Recorder struct {
 	mu       sync.Mutex
-	Events []redlock.Event
+	Events   []redlock.Event
 	Contexts []context.Context
 }
 
+// Observe records an event and its context.
 func (rec *Recorder) Observe(ctx context.Context, e redlock.Event) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -56,7 +58,7 @@ func (rec *Recorder) Observe(ctx context.Context, e redlock.Event) {
 	rec.Contexts = append(rec.Contexts, ctx)
 }
 
-// since returns the events that came after the first n.
+// Since calls [Settle] and returns all but the first n events.
 func (rec *Recorder) Since(n int) []redlock.Event {
 	Settle()
 	rec.mu.Lock()
@@ -64,13 +66,13 @@ func (rec *Recorder) Since(n int) []redlock.Event {
 	return rec.Events[min(n, len(rec.Events)):]
 }
 
-// settle waits until observers and loggers were told of everything.
+// Settle waits until pending events and log records have been delivered.
 func Settle() {
 	time.Sleep(10 * time.Millisecond)
 	synctest.Wait()
 }
 
-// onlyEvents returns the events of that type.
+// FilterEvents returns the events of type E.
 func FilterEvents[E redlock.Event](events []redlock.Event) (found []redlock.Event) {
 	for _, e := range events {
 		if _, is := e.(E); is {
@@ -80,7 +82,7 @@ func FilterEvents[E redlock.Event](events []redlock.Event) (found []redlock.Even
 	return found
 }
 
-// wantEvents checks the events in short: their kind, and what is told of each.
+// WantEvents compares one-line summaries of the events with want.
 func WantEvents(t *testing.T, got []redlock.Event, want ...string) {
 	t.Helper()
 	var short []string
@@ -92,7 +94,7 @@ func WantEvents(t *testing.T, got []redlock.Event, want ...string) {
 	}
 }
 
-// inShort is an event in a line, with the class of its error.
+// summarize formats an event and its error class on one line.
 func summarize(e redlock.Event) string {
 	switch e := e.(type) {
 	case redlock.WaitEvent:
@@ -116,6 +118,7 @@ func summarize(e redlock.Event) string {
 	}
 }
 
+// ErrorClass joins the messages of the sentinels that err matches, or returns "ok" for nil.
 func ErrorClass(err error) string {
 	if err == nil {
 		return "ok"

@@ -18,17 +18,19 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// slowest is how long a master may take in tests on real servers: a machine may be busy with other things.
+// RedisTimeout is the node timeout for real servers. It is generous because the machine may be busy.
 const RedisTimeout = 4 * time.Second
 
+// WithRedisTimeout sets the node timeout to [RedisTimeout].
 var WithRedisTimeout = redlock.WithNodeTimeout(RedisTimeout)
 
-// openReal opens a client over servers, closed with the test.
+// Open returns a client for the servers. It is closed when the test ends.
 func Open(t testing.TB, servers []*redistest.Server, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
 	return OpenURLs(t, redistest.URLs(servers), opts...)
 }
 
+// OpenURLs is like [Open] for URLs.
 func OpenURLs(t testing.TB, urls []string, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
 	c, err := redlock.Open(urls, append([]redlock.ClientOption{WithRedisTimeout, redlock.WithLogger(slog.New(slog.DiscardHandler))}, opts...)...)
@@ -39,13 +41,13 @@ func OpenURLs(t testing.TB, urls []string, opts ...redlock.ClientOption) *redloc
 	return c
 }
 
-// openSkewed opens a client whose wall clock is off.
+// OpenSkewed returns a client whose wall clock is offset by off.
 func OpenSkewed(t testing.TB, servers []*redistest.Server, off time.Duration, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
 	return OpenWith(t, servers, SkewedClock(off), redis.Options{}, opts...)
 }
 
-// openOver opens a client with a clock of its own, and with these options for its connections.
+// OpenWith returns a client with the given clock and connection options.
 func OpenWith(t testing.TB, servers []*redistest.Server, clock drift.Clock, conn redis.Options, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
 	nodes := make([]node.Node, len(servers))
@@ -62,7 +64,7 @@ func OpenWith(t testing.TB, servers []*redistest.Server, clock drift.Clock, conn
 	return c
 }
 
-// openMany opens clients, which know the servers by the time that it returns.
+// OpenMany returns n clients, each prepared by [WarmUp].
 func OpenMany(t *testing.T, n int, servers []*redistest.Server, opts ...redlock.ClientOption) []*redlock.Client {
 	t.Helper()
 	clients := make([]*redlock.Client, n)
@@ -73,7 +75,7 @@ func OpenMany(t *testing.T, n int, servers []*redistest.Server, opts ...redlock.
 	return clients
 }
 
-// warmUp lets the client meet every node.
+// WarmUp makes the client connect to and initialize every server.
 func WarmUp(t testing.TB, c *redlock.Client, servers []*redistest.Server) {
 	t.Helper()
 	_ = AcquireOnAll(t, c.Mutex("warm"), servers).Release(t.Context())
@@ -82,8 +84,8 @@ func WarmUp(t testing.TB, c *redlock.Client, servers []*redistest.Server) {
 	}
 }
 
-// acquireEverywhere returns a lease that all these masters have granted: an acquire returns as soon as most have, and what a
-// test does to a master then may come before the lock. One that was too slow is given another try.
+// AcquireOnAll retries until all servers have granted a lease. A plain acquire returns at the quorum, so a fault
+// injected next could overtake the remaining grants.
 func AcquireOnAll(t testing.TB, m *redlock.Mutex, servers []*redistest.Server) (l *redlock.Lease) {
 	t.Helper()
 	redistest.Eventually(t, "all masters vote", func() bool {
@@ -103,22 +105,22 @@ func AcquireOnAll(t testing.TB, m *redlock.Mutex, servers []*redistest.Server) (
 	return l
 }
 
-// works takes and releases a lock, and looks for its key in between.
+// WantUsable acquires and releases a lock, and checks that its key appears in db and disappears.
 func WantUsable(t *testing.T, c *redlock.Client, db redis.UniversalClient) {
 	t.Helper()
 	l := AcquireBackground(t, c.Mutex("open"))
-	redistest.Eventually(t, "the key is there", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 1 })
+	redistest.Eventually(t, "the key exists", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 1 })
 	ReleaseBackground(t, l)
-	redistest.Eventually(t, "the key is gone", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 0 })
+	redistest.Eventually(t, "the key is deleted", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 0 })
 }
 
-// wantNothingLeft waits until there is nothing on the servers that a lock or a waiter left.
+// AwaitNoLeaks waits until [LeakedKeys] is empty.
 func AwaitNoLeaks(t testing.TB, servers []*redistest.Server) {
 	t.Helper()
-	redistest.Eventually(t, "nothing is left", func() bool { return len(LeakedKeys(servers)) == 0 })
+	redistest.Eventually(t, "no keys remain", func() bool { return len(LeakedKeys(servers)) == 0 })
 }
 
-// wantNoLocks waits until no lock is on the servers. What was sent in vain may have left a mark for a TTL.
+// AwaitNoLocks waits until the servers store no locks. Tombstones may remain for a TTL.
 func AwaitNoLocks(t testing.TB, servers []*redistest.Server) {
 	t.Helper()
 	for _, s := range servers {
@@ -126,7 +128,7 @@ func AwaitNoLocks(t testing.TB, servers []*redistest.Server) {
 	}
 }
 
-// locksLeft returns what is left of locks on the servers, fencing counters and the servers' records apart.
+// LeakedKeys returns the servers' keys other than fencing counters and restart records.
 func LeakedKeys(servers []*redistest.Server) (left []string) {
 	for _, s := range servers {
 		for _, key := range s.Keys("*") {

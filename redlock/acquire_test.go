@@ -114,7 +114,7 @@ func TestAcquire_RaceResolvesQuickly(t *testing.T) {
 					l.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 				}
 			}
-			for range 30 {
+			for range locktest.Size(30, 5) {
 				start, first := time.Now(), make(chan time.Duration, len(clients))
 				var wg sync.WaitGroup
 				for _, c := range clients {

@@ -89,7 +89,7 @@ func TestCancel_DeadlineInterruptsRound(t *testing.T) {
 
 func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 	for _, counters := range []string{"equal", "scattered"} { // scattered counters force a raise
-		for at := time.Duration(0); at <= 60*time.Millisecond; at += time.Millisecond {
+		for at := time.Duration(0); at <= 60*time.Millisecond; at += locktest.Size(ms, 7*ms) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				if counters == "scattered" {
 					locktest.ScatterCounters(t, cl)

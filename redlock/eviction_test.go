@@ -16,7 +16,7 @@ import (
 
 // Each kind of queue key is evicted from all nodes while the lock is held.
 func TestEviction_KeepsWaiterOrder(t *testing.T) {
-	for _, kind := range []string{"fair", "fair group"} {
+	for _, kind := range locktest.Cases("fair", "fair group") {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
@@ -51,7 +51,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		for _, n := range cl.Nodes {
 			n.Delay(ms)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.Size(2*time.Second, 500*ms))
 		defer cancel()
 		var wg sync.WaitGroup
 		sem, rw := locktest.NewChecker(t, 0), locktest.NewChecker(t, 0)
@@ -81,7 +81,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		}
 		wg.Wait()
 		for what, chk := range map[string]*locktest.Checker{"semaphore": sem, "read-write lock": rw} {
-			if g := chk.MaxGap(3 * ms); len(chk.Grants) < 100 || g > 500*ms {
+			if g := chk.MaxGap(3 * ms); len(chk.Grants) < locktest.Size(100, 25) || g > 500*ms {
 				t.Errorf("%s: %d grants, free for %v with waiters", what, len(chk.Grants), g)
 			}
 		}

@@ -30,7 +30,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 				l := locktest.Acquire(t, cl.Client(redlock.WithTTL(time.Hour)).Group([]string{"a", "b", "c", "d"}))
 				trouble(cl)
 				var wg sync.WaitGroup
-				for i := range 50 {
+				for i := range locktest.Size(50, 10) {
 					lk := randomLocker(cl.ClientWithClock(locktest.SkewedClock(time.Duration(rnd.IntN(7)-3)*time.Hour)).Client, rnd, redlock.WithFair(true))
 					wg.Go(func() { x.use(t.Context(), lk, i, 20*ms) })
 					time.Sleep(50 * ms)
@@ -46,7 +46,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 					chk.WantOrder(len(chk.Grants))
 				}
 				if d := time.Since(start); d > 8*time.Second {
-					t.Errorf("seed %d: 50 holds of 20 ms took %v", seed, d)
+					t.Errorf("seed %d: the holds of 20 ms took %v", seed, d)
 				}
 				for _, n := range cl.Nodes {
 					n.Start()
@@ -73,11 +73,11 @@ func TestFair_GroupDoesNotStarve(t *testing.T) {
 					})
 				}
 				g := cl.Client().Group([]string{"b", "a"}, redlock.WithFair(fair))
-				for range 10 {
+				for range locktest.Size(10, 1) {
 					time.Sleep(33 * ms)
 					start := time.Now()
 					if !x.use(t.Context(), g, 99, 5*ms) {
-						t.Fatal("no")
+						t.Fatal("the group was not acquired")
 					}
 					if d := time.Since(start); fair && d > 500*ms || d > 5*time.Second {
 						t.Errorf("the group had to wait %v behind ten holds of 10 ms on each of its names", d)
@@ -95,7 +95,7 @@ func TestFair_GroupDoesNotStarve(t *testing.T) {
 // keep their order.
 func TestFair_SkipsDeadWaiters(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{"fair", "fair group", "one permit", "writer"} {
+	for _, kind := range locktest.Cases("fair", "fair group", "one permit", "writer") {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
@@ -170,7 +170,7 @@ func TestFair_PositionsStartAtOne(t *testing.T) {
 
 // The head of the queue acquires as soon as the minimum hold ends, but no earlier.
 func TestFair_MinHoldKeepsOrder(t *testing.T) {
-	for _, kind := range []string{"mutex", "fair", "group", "fair group"} {
+	for _, kind := range locktest.Cases("fair", "mutex", "group", "fair group") {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				chk := locktest.NewChecker(t, 0)
@@ -220,14 +220,14 @@ func TestFair_KeepsOrderAmongUnfairCallers(t *testing.T) {
 			})
 		}
 		start := time.Now()
-		for i := range 50 {
+		for i := range locktest.Size(50, 5) {
 			c := cl.Client()
 			fair.Go(func() { chk.Use(t.Context(), c.Mutex("a", redlock.WithFair(true)), i, 0, 3*ms) })
 			time.Sleep(10 * ms)
 		}
 		fair.Wait()
 		if d := time.Since(start); d > 10*time.Second {
-			t.Errorf("50 fair callers were done after %v", d)
+			t.Errorf("the fair callers were done after %v", d)
 		}
 		cancel()
 		wg.Wait()
@@ -284,8 +284,9 @@ func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
 // One node at a time fails in a random way.
 func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
-		for _, kind := range locktest.FairKinds {
+	waiters := locktest.Size(200, 30)
+	for _, n := range locktest.Cases(3, 5) {
+		for _, kind := range locktest.Cases(locktest.FairKinds...) {
 			t.Run(fmt.Sprint(n, kind), func(t *testing.T) {
 				seed := rand.Uint64()
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -300,7 +301,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 					var wg, troubles sync.WaitGroup
 					troubles.Go(func() { injectTransientFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 1)), 6*time.Second) })
 					time.AfterFunc(4*time.Second, func() { _ = l.Release(t.Context()) })
-					for i := range 200 {
+					for i := range waiters {
 						lk := locktest.ExclusiveKinds[kind](clients[i%10].Client)
 						wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 250*ms) })
 						time.Sleep(350 * ms)
@@ -308,7 +309,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 					wg.Wait()
 					cancel()
 					troubles.Wait()
-					chk.WantOrder(200)
+					chk.WantOrder(waiters)
 				})
 			})
 		}
@@ -317,7 +318,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 
 // Each client has random loss and delay on its link to a different node.
 func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
-	for _, kind := range locktest.FairKinds {
+	for _, kind := range locktest.Cases(locktest.FairKinds...) {
 		t.Run(kind, func(t *testing.T) {
 			seed := rand.Uint64()
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -358,7 +359,7 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 
 func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
-	for _, kind := range locktest.FairKinds {
+	for _, kind := range locktest.Cases(locktest.FairKinds...) {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				chk := locktest.NewChecker(t, 0)

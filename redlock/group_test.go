@@ -105,7 +105,7 @@ func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
 		for i := range 8 {
 			c, rng := cl.Client(), rand.New(rand.NewPCG(1, uint64(i)))
 			wg.Go(func() {
-				for range 20 {
+				for range locktest.Size(20, 3) {
 					order := rng.Perm(len(names))
 					group := []string{names[order[0]], names[order[1]], names[order[2]]}
 					err := redlock.Do(t.Context(), c.Group(group), func(context.Context) error {
@@ -113,7 +113,7 @@ func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
 						for _, name := range group {
 							inside[name]++
 							if inside[name] > 1 {
-								t.Errorf("two hold %q", name)
+								t.Errorf("two holders of %q", name)
 							}
 						}
 						mu.Unlock()
@@ -285,7 +285,7 @@ func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 
 func TestGroup_OverlappingMakeProgress(t *testing.T) {
 	t.Parallel()
-	for _, fair := range []bool{true, false} {
+	for _, fair := range locktest.Cases(true, false) {
 		t.Run(fmt.Sprint(fair), func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				x := newGroupChecker(t, 0, "a", "b", "c")

@@ -154,7 +154,7 @@ func TestLease_ValidityNeverExceedsQuorumTTL(t *testing.T) {
 
 // I4 under latency, lost replies, and manual and automatic extensions.
 func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
-	for range 20 {
+	for range locktest.Size(20, 2) {
 		seed := rand.Uint64()
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(seed, 6))

@@ -21,7 +21,7 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 		"reader":    func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Reader() },
 		"semaphore": func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1000) },
 	} {
-		for _, masters := range []int{3, 5} {
+		for _, masters := range locktest.Cases(3, 5) {
 			t.Run(fmt.Sprint(name, masters), func(t *testing.T) {
 				locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
 					const callers = 100
@@ -58,7 +58,7 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 
 // The burst exceeds what the nodes can serve within the node timeout. Callers queue, and held leases stay alive.
 func TestLoad_BurstFailsNoCaller(t *testing.T) {
-	const callers = 2000
+	callers := locktest.Size(2000, 1300)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithTTL(time.Second))
 		held := locktest.Acquire(t, c.Mutex("held", redlock.WithAutoExtend(true)))
@@ -104,7 +104,7 @@ func TestLoad_QueuedCallerHonorsContext(t *testing.T) {
 
 // With long round trips, the extensions of many leases must be pipelined.
 func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
-	const leases = 150
+	leases := locktest.Size(150, 50)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true))
 		held := make([]*redlock.Lease, leases)
@@ -114,7 +114,7 @@ func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 		for _, n := range cl.Nodes {
 			n.Delay(locktest.NodeTimeout * 8 / 10)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(locktest.Size(10*time.Second, 3*time.Second))
 		for _, l := range held {
 			if err := context.Cause(l.Context()); err != nil {
 				t.Fatal(err)
@@ -128,13 +128,13 @@ func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 // Nodes lose their data more than a TTL apart. The permit limit and reader-writer exclusion must hold.
 func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
+	for _, n := range locktest.Cases(3, 5) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			seed := rand.Uint64()
 			locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 				cl.Options = locktest.MaxTTL(2 * time.Second)
 				sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
-				ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), locktest.Size(15*time.Second, 4*time.Second))
 				defer cancel()
 				var wg sync.WaitGroup
 				for i := range 16 {

@@ -279,7 +279,7 @@ func TestObserver_NodeFailureAndRecovery(t *testing.T) {
 }
 
 func TestObserver_OutageReportedOnce(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
 		c := cl.Client(redlock.WithObserver(rec.Observe))
 		for _, n := range cl.Nodes {

@@ -40,7 +40,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 				for i := range 4 {
 					c := cl.Client()
 					others.Go(func() {
-						for range 50 {
+						for range locktest.Size(50, 5) {
 							chk.Use(t.Context(), newLock(c.Client), i, 0, ms)
 						}
 					})
@@ -52,7 +52,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 				cancel()
 				wg.Wait()
 				if d := time.Since(start); d > 2*time.Second {
-					t.Errorf("200 handoffs among the other clients took %v", d)
+					t.Errorf("the handoffs among the other clients took %v", d)
 				}
 				if g := chk.MaxGap(ms); g > 300*ms {
 					t.Errorf("free for %v with waiters", g)
@@ -154,7 +154,7 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 				for i := range 4 {
 					c := cl.Client()
 					others.Go(func() {
-						for range 20 {
+						for range locktest.Size(20, 5) {
 							chk.Use(t.Context(), newLock(c.Client), i, 0, 10*ms)
 						}
 					})
@@ -164,7 +164,7 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 				cancel()
 				wg.Wait()
 				if d > 4*time.Second {
-					t.Errorf("80 holds of 10 ms by the other clients took %v", d)
+					t.Errorf("the holds of 10 ms by the other clients took %v", d)
 				}
 				if most := int(d/(200*ms)) + 3; len(deaf.Sent(node.Acquire)) > most {
 					t.Errorf("%d attempts in %v, want at most %d with a 200 ms backoff", len(deaf.Sent(node.Acquire)), d, most)
@@ -180,9 +180,9 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 // Each client is cut off from a different node, so any two share only one. Order and throughput must hold.
 func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
+	for _, n := range locktest.Cases(3, 5) {
 		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
-			for _, kind := range locktest.FairKinds {
+			for _, kind := range locktest.Cases(locktest.FairKinds...) {
 				t.Run(fmt.Sprint(n, name, kind), func(t *testing.T) {
 					t.Parallel()
 					locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -218,7 +218,7 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 // Each client is cut off from a different node. The limits hold, and every permit is usable.
 func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
+	for _, n := range locktest.Cases(3, 5) {
 		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
 			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
 				t.Parallel()
@@ -234,7 +234,7 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 						}
 						rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 						wg.Go(func() {
-							for range 4 {
+							for range locktest.Size(4, 1) {
 								sem.Use(t.Context(), c.Semaphore("s", 2), i, 2, time.Duration(rnd.IntN(20))*ms)
 								if i%4 == 0 {
 									rw.Use(t.Context(), c.RWMutex("r").Writer(), i, 0, time.Duration(rnd.IntN(20))*ms)

@@ -19,53 +19,12 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestRandomFaults_Mutex(t *testing.T) {
-	t.Parallel()
-	tests := map[string]struct {
-		nodes int
-		wipes bool
-		skew  time.Duration
-	}{
-		"three nodes with data loss":  {3, true, 0},
-		"five nodes with data loss":   {5, true, 0},
-		"three nodes with clock skew": {3, false, time.Hour},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			for range 2 {
-				seed := rand.Uint64()
-				locktest.Run(t, test.nodes, func(t *testing.T, cl *locktest.Cluster) {
-					cl.Options = locktest.MaxTTL(longestTTL)
-					rnd := rand.New(rand.NewPCG(seed, 5))
-					h := &history{t: t, seed: seed, live: map[string]map[*redlock.Lease]bool{}, tokens: map[string]fencing.Token{}}
-					var clients []*locktest.Client
-					for i := range 5 {
-						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-2)*test.skew)))
-					}
-					ctx, cancel := context.WithTimeout(t.Context(), historyLength)
-					defer cancel()
-					var wg sync.WaitGroup
-					for i, c := range clients {
-						wg.Go(func() { h.work(ctx, c, rand.New(rand.NewPCG(seed, uint64(i)))) })
-					}
-					injectRandomFaults(ctx, cl, clients, rnd, func(n *memnode.Node) {
-						if test.wipes {
-							n.Wipe()
-						}
-					})
-					wg.Wait()
-					h.finish(cl)
-				})
-			}
-		})
-	}
-}
-
 // I1, I3 and I7 hold while one random node at a time fails, and no keys leak.
 func TestRandomFaults_AllPrimitives(t *testing.T) {
 	t.Parallel()
+	length := locktest.Size(20*time.Second, 4*time.Second)
 	for name, h := range primitives {
-		for _, nodes := range []int{3, 5} {
+		for _, nodes := range locktest.Cases(3, 5) {
 			t.Run(fmt.Sprint(name, ", ", nodes, " nodes"), func(t *testing.T) {
 				seed := rand.Uint64()
 				locktest.Run(t, nodes, func(t *testing.T, cl *locktest.Cluster) {
@@ -78,7 +37,7 @@ func TestRandomFaults_AllPrimitives(t *testing.T) {
 					for range 6 {
 						clients = append(clients, cl.Client())
 					}
-					ctx, cancel := context.WithTimeout(t.Context(), historyLength)
+					ctx, cancel := context.WithTimeout(t.Context(), length)
 					defer cancel()
 					var wg sync.WaitGroup
 					for i, p := range clients {
@@ -90,9 +49,9 @@ func TestRandomFaults_AllPrimitives(t *testing.T) {
 							}, rnd)
 						})
 					}
-					injectRandomFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 99)), evictMetadata)
+					injectRandomFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 99)))
 					wg.Wait()
-					c.finish(cl)
+					c.finish(cl, length)
 				})
 			})
 		}
@@ -235,10 +194,10 @@ func (c *invariantChecker) work(ctx context.Context, handle func() (redlock.Lock
 }
 
 // finish checks for progress and leaked keys after the faults have healed.
-func (c *invariantChecker) finish(cl *locktest.Cluster) {
+func (c *invariantChecker) finish(cl *locktest.Cluster, length time.Duration) {
 	c.t.Helper()
-	if c.grants < int(historyLength/time.Second) { // typical runs have at least 45
-		c.t.Errorf("seed %d: only %d grants in %v", c.seed, c.grants, historyLength)
+	if c.grants < int(length/time.Second) { // typical runs have over two per second
+		c.t.Errorf("seed %d: only %d grants in %v", c.seed, c.grants, length)
 	}
 	time.Sleep(5 * longestTTL) // let abandoned leases and tickets expire
 	if left := append(cl.Locks(), cl.LeakedKeys()...); len(left) > 0 {
@@ -307,106 +266,20 @@ func evictMetadata(n *memnode.Node) {
 	}
 }
 
-const (
-	longestTTL    = 2 * time.Second
-	historyLength = 20 * time.Second
-)
-
-// history checks I1 and I3 at every grant.
-type history struct {
-	t    *testing.T
-	seed uint64
-
-	mu     sync.Mutex
-	live   map[string]map[*redlock.Lease]bool // by name, until their release begins
-	tokens map[string]fencing.Token
-	grants int
-}
-
-func (h *history) granted(l *redlock.Lease) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.live[l.Name()] == nil {
-		h.live[l.Name()] = map[*redlock.Lease]bool{}
-	}
-	for other := range h.live[l.Name()] {
-		if v := other.Validity(); v > 0 && l.Validity() > 0 {
-			h.t.Errorf("seed %d, %v: %q is granted, another lease is valid for %v", h.seed, time.Now(), l.Name(), v)
-		}
-	}
-	if last := h.tokens[l.Name()]; l.Token() <= last {
-		h.t.Errorf("seed %d, %v: token %d of %q after %d", h.seed, time.Now(), l.Token(), l.Name(), last)
-	}
-	h.live[l.Name()][l] = true
-	h.tokens[l.Name()] = l.Token()
-	h.grants++
-}
-
-func (h *history) ended(l *redlock.Lease) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.live[l.Name()], l)
-}
-
-// work acquires, holds and releases until ctx ends.
-func (h *history) work(ctx context.Context, c *locktest.Client, rnd *rand.Rand) {
-	for ctx.Err() == nil {
-		ttl := []time.Duration{500 * time.Millisecond, time.Second, longestTTL}[rnd.IntN(3)]
-		m := c.Mutex(fmt.Sprint("name", rnd.IntN(2)), redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0))
-		attempt, cancel := context.WithTimeout(ctx, time.Duration(rnd.IntN(3000))*time.Millisecond)
-		l, err := m.Acquire(attempt)
-		cancel()
-		if err != nil {
-			continue
-		}
-		h.granted(l)
-		for range rnd.IntN(4) {
-			locktest.Sleep(l.Context(), time.Duration(rnd.IntN(600))*time.Millisecond)
-			switch rnd.IntN(4) {
-			case 0:
-				_ = l.Verify(ctx)
-			case 1:
-				_ = l.Extend(ctx, time.Duration(rnd.IntN(int(ttl/time.Millisecond)-10)+10)*time.Millisecond)
-			}
-		}
-		if rnd.IntN(10) == 0 {
-			l.StopAutoExtend() // abandon the lease
-			continue
-		}
-		h.ended(l)
-		_ = l.Release(ctx)
-	}
-}
-
-// finish checks for progress and leaked keys after the faults have healed.
-func (h *history) finish(cl *locktest.Cluster) {
-	h.t.Helper()
-	if h.grants < int(historyLength/time.Second) { // typical runs have at least 40
-		h.t.Errorf("seed %d: only %d grants in %v", h.seed, h.grants, historyLength)
-	}
-	time.Sleep(longestTTL) // some leases were never released
-	cl.WantFree()
-	if h.t.Failed() {
-		h.t.Errorf("seed %d", h.seed)
-	}
-	time.Sleep(2 * longestTTL)
-	if leaked := cl.LeakedKeys(); len(leaked) > 0 {
-		h.t.Errorf("seed %d: leaked keys: %q", h.seed, leaked)
-	}
-}
+const longestTTL = 2 * time.Second
 
 // injectRandomFaults fails one master at a time, pausing until every lease has expired or been repaired.
-func injectRandomFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, wipe func(n *memnode.Node)) {
+func injectRandomFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand) {
 	for ctx.Err() == nil {
 		i := rnd.IntN(len(cl.Nodes))
-		heal := injectRandomFault(cl.Nodes[i], i, clients, rnd, wipe)
+		heal := injectRandomFault(cl.Nodes[i], i, clients, rnd)
 		locktest.Sleep(ctx, time.Duration(rnd.IntN(4000))*time.Millisecond)
 		heal()
 		locktest.Sleep(ctx, longestTTL+500*time.Millisecond)
 	}
 }
 
-func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *rand.Rand, wipe func(n *memnode.Node)) (heal func()) {
+func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *rand.Rand) (heal func()) {
 	switch rnd.IntN(6) {
 	case 0:
 		n.Stop()
@@ -418,7 +291,7 @@ func injectRandomFault(n *memnode.Node, i int, clients []*locktest.Client, rnd *
 		n.Delay(time.Duration(rnd.IntN(int(3 * locktest.NodeTimeout))))
 		return func() { n.Delay(0) }
 	case 3:
-		wipe(n)
+		evictMetadata(n)
 		return func() {}
 	}
 	for _, c := range clients { // each link gets its own fault

@@ -205,13 +205,14 @@ func TestRetry_WakesOnExpiry(t *testing.T) {
 
 func TestRetry_TinyTTLDoesNotSpin(t *testing.T) {
 	t.Parallel()
+	wait := locktest.Size(10*time.Second, time.Second)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true)).Mutex("a"))
-		c := cl.Client(redlock.WithWait(10 * time.Second))
+		c := cl.Client(redlock.WithWait(wait))
 		_, err := c.Mutex("a").Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNotAcquired)
-		if n := len(c.Sent(node.Acquire)); n > 2000 {
-			t.Errorf("%d attempts in ten seconds", n)
+		if n := len(c.Sent(node.Acquire)); n > int(wait/(5*ms)) {
+			t.Errorf("%d attempts in %v", n, wait)
 		}
 	})
 }

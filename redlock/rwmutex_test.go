@@ -16,8 +16,9 @@ import (
 // Consecutive readers in the queue acquire together.
 func TestRWMutex_FIFO(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
-		for _, down := range []int{0, n / 2} {
+	waiters := locktest.Size(100, 20)
+	for _, n := range locktest.Cases(3, 5) {
+		for _, down := range locktest.Cases(0, n/2) {
 			t.Run(fmt.Sprint(n, " nodes ", down, " down"), func(t *testing.T) {
 				seed := rand.Uint64()
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -29,7 +30,7 @@ func TestRWMutex_FIFO(t *testing.T) {
 					chk := locktest.NewChecker(t, seed)
 					var wg sync.WaitGroup
 					batches, last := 1, 0
-					for i := range 100 {
+					for i := range waiters {
 						permits := []int{0, locktest.Reader, locktest.Reader, locktest.Reader}[rnd.IntN(4)]
 						if i > 0 && (permits == 0 || last == 0) {
 							batches++
@@ -47,7 +48,7 @@ func TestRWMutex_FIFO(t *testing.T) {
 					start := time.Now()
 					locktest.Release(t, l)
 					wg.Wait()
-					chk.WantOrder(100)
+					chk.WantOrder(waiters)
 					if d := time.Since(start); d > time.Duration(batches)*105*ms+300*ms {
 						t.Errorf("seed %d: %d batches of 100 ms took %v", seed, batches, d)
 					}
@@ -67,12 +68,12 @@ func TestRWMutex_FIFO(t *testing.T) {
 // Under a steady stream of readers, a writer waits for at most one reader's hold.
 func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
+	for _, n := range locktest.Cases(3, 5) {
 		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 			chk := locktest.NewChecker(t, 0)
 			ctx, cancel := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
-			for i := range 30 {
+			for i := range locktest.Size(30, 9) {
 				c := cl.Client()
 				wg.Go(func() {
 					for ctx.Err() == nil {
@@ -93,7 +94,7 @@ func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 				time.Sleep(2 * ms)
 			}
 			c := cl.Client()
-			for range 5 {
+			for range locktest.Size(5, 1) {
 				start := time.Now()
 				l := locktest.Acquire(t, c.RWMutex("a").Writer())
 				if d := time.Since(start); d > 160*ms {
@@ -118,7 +119,7 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 		"closed":   func(c *locktest.Client, _ func()) { _ = c.Close() },
 		"dead":     func(c *locktest.Client, _ func()) { c.Inject(locktest.Disconnect) },
 	} {
-		for first := range 2 {
+		for first := range locktest.Size(2, 1) {
 			t.Run(fmt.Sprint(name, first), func(t *testing.T) {
 				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 					reader := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Hour)).Reader())

@@ -19,8 +19,8 @@ import (
 
 func TestSemaphore_FIFO(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{3, 5} {
-		for _, permits := range []int{1, 5, 64} {
+	for _, n := range locktest.Cases(3, 5) {
+		for _, permits := range locktest.Cases(5, 1, 64) {
 			t.Run(fmt.Sprint(n, " nodes ", permits, " permits"), func(t *testing.T) {
 				t.Parallel()
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -291,7 +291,7 @@ func TestSemaphore_CallerUsesOwnLimit(t *testing.T) {
 		for i := range 60 {
 			permits, c, rnd := []int{2, 5, 9}[i%3], cl.Client(), rand.New(rand.NewPCG(seed, uint64(i)))
 			wg.Go(func() {
-				for range 10 {
+				for range locktest.Size(10, 1) {
 					chk.Use(t.Context(), c.Semaphore("a", permits), i, permits, time.Duration(rnd.IntN(30))*ms)
 				}
 			})
@@ -375,7 +375,7 @@ func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 			time.Sleep(3 * ms)
 		}
 		few := cl.Client().Semaphore("a", 1)
-		for range 10 {
+		for range locktest.Size(10, 2) {
 			start := time.Now()
 			l := locktest.Acquire(t, few)
 			if d := time.Since(start); d > 2*time.Second {
@@ -402,7 +402,7 @@ func TestSemaphore_ManyNamesConcurrently(t *testing.T) {
 		start := time.Now()
 		var wg sync.WaitGroup
 		var watches []*locktest.Checker
-		for s := range 10 {
+		for s := range locktest.Size(10, 2) {
 			chk := locktest.NewChecker(t, 0)
 			watches = append(watches, chk)
 			for i := range 40 {

@@ -236,7 +236,7 @@ func TestClose_DuringReleaseOrExtend(t *testing.T) {
 }
 
 func TestClose_UnderLoadLeaksNothing(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range uint64(locktest.Size(20, 1)) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(seed, 4))
 			for _, n := range cl.Nodes {

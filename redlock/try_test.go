@@ -214,7 +214,7 @@ func TestTry_LeavesNoKeys(t *testing.T) {
 			}
 			before := strings.Join(slices.Sorted(slices.Values(append(cl.Locks(), cl.LeakedKeys()...))), "\n")
 			c := cl.Client()
-			for range 20 {
+			for range locktest.Size(20, 3) {
 				_, err := newLock(c.Client).TryAcquire(t.Context())
 				locktest.WantErr(t, err, redlock.ErrNotAcquired)
 				time.Sleep(ms)

@@ -99,7 +99,7 @@ func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 			clients = append(clients, cl.Client())
 		}
 		stay, wg := 0, sync.WaitGroup{}
-		for i := range 100 {
+		for i := range locktest.Size(100, 30) {
 			d := time.Duration(rnd.IntN(3000*1000)) * time.Microsecond
 			if i%5 == 0 {
 				d, stay = time.Hour, stay+1
@@ -133,7 +133,7 @@ func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 func TestWaiters_CancelDuringReleaseWakesNext(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-		for off := -5 * ms; off <= 5*ms; off += ms {
+		for off := -5 * ms; off <= 5*ms; off += locktest.Size(ms, 5*ms) {
 			for _, n := range cl.Nodes {
 				n.Delay(2 * ms)
 			}
@@ -322,7 +322,7 @@ func TestWaiters_DeadUnfairOnesAddBoundedDelay(t *testing.T) {
 
 func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
 	t.Parallel()
-	for _, n := range []int{1, 2, 4, 7} {
+	for _, n := range locktest.Cases(4, 1, 2, 7) {
 		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 			for i := range (n - 1) / 2 {
 				cl.Nodes[i].Freeze()
@@ -349,7 +349,7 @@ func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
 // Nearby clients must not starve one whose latency exceeds the reservation time.
 func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 	t.Parallel()
-	for _, rtt := range []time.Duration{60 * ms, 150 * ms, 350 * ms} {
+	for _, rtt := range locktest.Cases(150*ms, 60*ms, 350*ms) {
 		t.Run(rtt.String(), func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				chk := locktest.NewChecker(t, 0)
@@ -367,14 +367,14 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 				for i := range far.Links {
 					locktest.InjectAll([]*locktest.Client{far}, i, func(*node.Op) locktest.Fault { return locktest.Fault{Delay: rtt} })
 				}
-				for range 3 {
+				for range locktest.Size(3, 1) {
 					start := time.Now()
 					limited, done := context.WithTimeout(ctx, time.Minute)
 					if l, err := newLock(far.Client).Acquire(limited); err != nil {
 						t.Errorf("not acquired after %v: %v", time.Since(start), err)
 					} else {
 						if d := time.Since(start); d > 10*time.Second {
-							t.Errorf("in after %v", d)
+							t.Errorf("acquired after %v", d)
 						}
 						chk.Granted(locktest.Grant{Lease: l, ID: 99}, 0)
 						chk.Ended(l)
@@ -395,6 +395,7 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 // A long wait costs only heartbeats and a slow poll, and keeps FIFO order.
 func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 	t.Parallel()
+	wait := locktest.Size(time.Minute, 10*time.Second)
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(24*time.Hour)))
 		chk := locktest.NewChecker(t, 0)
@@ -406,9 +407,9 @@ func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 			wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
 			time.Sleep(10 * ms)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(wait)
 		for i, c := range clients {
-			if rate := float64(c.Links[0].Calls()) / 60; rate > 8 {
+			if rate := float64(c.Links[0].Calls()) / wait.Seconds(); rate > 8 {
 				t.Errorf("waiter %d sends %.1f commands a second", i, rate)
 			}
 		}
@@ -499,11 +500,11 @@ func TestWaiters_ReleaseWakesOnlyOne(t *testing.T) {
 			clients[i] = cl.Client()
 		}
 		var wg sync.WaitGroup
-		got := make(chan *redlock.Lease, 200)
+		got := make(chan *redlock.Lease, locktest.Size(200, 40))
 		for i := range cap(got) {
 			wg.Go(func() { got <- locktest.Acquire(t, clients[i%len(clients)].Mutex("a", redlock.WithTTL(time.Hour))) })
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(locktest.Size(time.Minute, 5*time.Second))
 		heard := func() (n int64) {
 			for _, c := range clients {
 				n += c.Links[0].Messages.Load()

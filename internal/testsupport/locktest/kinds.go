@@ -1,6 +1,8 @@
 package locktest
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -27,10 +29,11 @@ var ExclusiveKinds = map[string]Factory{
 // FairKinds lists the keys of [ExclusiveKinds] that serve waiters in FIFO order.
 var FairKinds = []string{"fair", "fair group", "one permit", "writer"}
 
-// ConflictingPairs returns pairs of mutually exclusive locks.
+// ConflictingPairs returns pairs of mutually exclusive locks, fewer with -short.
 func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
 	pairs := map[string][2]Factory{}
-	for kind, newLock := range ExclusiveKinds {
+	for _, kind := range selectedKinds() {
+		newLock := ExclusiveKinds[kind]
 		pairs[kind] = [2]Factory{newLock, newLock}
 	}
 	reader := func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Reader() }
@@ -39,13 +42,18 @@ func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Optio
 	return pairs
 }
 
-// RunEachKind calls [Run] in a parallel subtest for each of [ExclusiveKinds].
+// RunEachKind calls [Run] in a parallel subtest for each of [ExclusiveKinds], or for two with -short.
 func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
 	t.Helper()
-	for _, kind := range []string{"mutex", "fair", "group", "fair group", "one permit", "writer"} {
+	for _, kind := range selectedKinds() {
 		t.Run(kind+strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
 			Run(t, n, func(t *testing.T, cl *Cluster) { f(t, cl, ExclusiveKinds[kind]) })
 		})
 	}
+}
+
+// selectedKinds returns the keys of [ExclusiveKinds]. With -short, one unfair and one fair kind stand for all.
+func selectedKinds() []string {
+	return Size(slices.Sorted(maps.Keys(ExclusiveKinds)), []string{"mutex", "one permit"})
 }

@@ -1,0 +1,14 @@
+package locktest
+
+import "testing"
+
+// Size returns full, or short if the -short flag is set.
+func Size[T any](full, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
+// Cases returns all cases, or only the first if the -short flag is set.
+func Cases[T any](all ...T) []T { return Size(all, all[:1]) }

@@ -68,7 +68,8 @@ func TestAcquire_ValidityIncludesTokenRound(t *testing.T) {
 func TestAcquire_DriftFactorShortensValidity(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.WantHeld(t, locktest.Acquire(t, cl.Client(redlock.WithDriftFactor(0)).Mutex("a")), locktest.Validity(ttl))
-		locktest.WantHeld(t, locktest.Acquire(t, cl.Client(redlock.WithDriftFactor(0.2)).Mutex("b")), 8*time.Second-2*time.Millisecond)
+		locktest.WantHeld(t, locktest.Acquire(t, cl.Client(redlock.WithDriftFactor(0.2)).Mutex("b")),
+			8*time.Second-2*time.Millisecond)
 	})
 }
 
@@ -247,10 +248,19 @@ func TestAcquire_RollsBackGrants(t *testing.T) {
 
 func TestAcquire_RollsBackUnconfirmedGrants(t *testing.T) {
 	tests := map[string]struct{ fail, heal func(n *memnode.Node) }{
-		"frozen":                       {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
-		"too slow":                     {func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
-		"reply just after the timeout": {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout + 1) }, func(n *memnode.Node) { n.Delay(0) }},
-		"reply at the timeout":         {func(n *memnode.Node) { n.Delay(locktest.NodeTimeout) }, func(n *memnode.Node) { n.Delay(0) }},
+		"frozen": {(*memnode.Node).Freeze, (*memnode.Node).Thaw},
+		"too slow": {
+			func(n *memnode.Node) { n.Delay(3 * locktest.NodeTimeout) },
+			func(n *memnode.Node) { n.Delay(0) },
+		},
+		"reply just after the timeout": {
+			func(n *memnode.Node) { n.Delay(locktest.NodeTimeout + 1) },
+			func(n *memnode.Node) { n.Delay(0) },
+		},
+		"reply at the timeout": {
+			func(n *memnode.Node) { n.Delay(locktest.NodeTimeout) },
+			func(n *memnode.Node) { n.Delay(0) },
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -310,7 +320,8 @@ func TestAcquire_ForeignKeyBlocksOnlyOnMajority(t *testing.T) {
 			c := cl.Client()
 			_, err := c.Mutex("a").TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-			if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Mutex("a")) }); d < time.Second || d > 1100*time.Millisecond {
+			if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Mutex("a")) }); d < time.Second ||
+				d > 1100*time.Millisecond {
 				t.Errorf("acquired after %v, the foreign key ended after 1 s", d)
 			}
 		})
@@ -369,7 +380,9 @@ func TestAcquire_SharedHandle(t *testing.T) {
 }
 
 func TestAcquire_ZeroMutex(t *testing.T) {
-	for _, l := range []redlock.Locker{new(redlock.Mutex), new(redlock.Group), new(redlock.Semaphore), new(redlock.RWMutex).Writer()} {
+	for _, l := range []redlock.Locker{
+		new(redlock.Mutex), new(redlock.Group), new(redlock.Semaphore), new(redlock.RWMutex).Writer(),
+	} {
 		err := redlock.Do(t.Context(), l, func(context.Context) error { panic("it ran") })
 		if !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), "not made by a client") {
 			t.Errorf("%T: %v", l, err)
@@ -420,7 +433,8 @@ func TestAcquire_RollsBackAfterMajorityThaws(t *testing.T) {
 func TestAcquire_UnsentCallsNeedNoRollback(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
-		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: locktest.NodeTimeout / 2} }) // queued in the client
+		// queued in the client
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: locktest.NodeTimeout / 2} })
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/4)
 		defer cancel()
 		_, err := c.Mutex("a").Acquire(ctx)
@@ -437,9 +451,11 @@ func TestAcquire_ErrorNamesCause(t *testing.T) {
 	servers := redistest.Start(t, 1)
 	servers[0].ACL(t, "app on >p ~jobs:* +@all")
 	for want, c := range map[string]*redlock.Client{
-		"~jobs:* ~{*}:redlock:*": locktest.OpenURLs(t, []string{"redis://app:p@" + servers[0].Addr}, redlock.WithKeyPrefix("jobs")),
-		"a proxy may":            locktest.OpenURLs(t, []string{startClosingServer(t, "")}),
-		"no deadlines":           newWrapped(t, servers, func(c net.Conn) net.Conn { return deadlineFreeConn{c} }, nil),
+		"~jobs:* ~{*}:redlock:*": locktest.OpenURLs(t, []string{
+			"redis://app:p@" + servers[0].Addr,
+		}, redlock.WithKeyPrefix("jobs")),
+		"a proxy may":  locktest.OpenURLs(t, []string{startClosingServer(t, "")}),
+		"no deadlines": newWrapped(t, servers, func(c net.Conn) net.Conn { return deadlineFreeConn{c} }, nil),
 	} {
 		wantAcquireError(t, c.Mutex("a"), want)
 	}
@@ -454,13 +470,15 @@ func TestAcquire_UncontendedScriptCount(t *testing.T) {
 	var costs []int
 	for i := range 30 {
 		name, before := fmt.Sprint("cheap", i), countScripts(servers)
-		l := locktest.AcquireBackground(t, c.Mutex(name))
+		l := locktest.Acquire(t, c.Mutex(name))
 		for _, want := range []int64{1, 0} { // a release would cancel an acquire that is still queued
 			for _, s := range servers {
-				redistest.Eventually(t, fmt.Sprint(want, " locks are on ", s.Addr), func() bool { return s.DB.Exists(t.Context(), "lock:"+name).Val() == want })
+				redistest.Eventually(t, fmt.Sprint(want, " locks are on ", s.Addr), func() bool {
+					return s.DB.Exists(t.Context(), "lock:"+name).Val() == want
+				})
 			}
 			if want == 1 {
-				locktest.ReleaseBackground(t, l)
+				locktest.Release(t, l)
 			}
 		}
 		costs = append(costs, countScripts(servers)-before)
@@ -476,17 +494,17 @@ func TestAcquire_RespectsForeignKey(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers)
-	servers[0].DB.Set(t.Context(), "lock:x", "somebody", 0)
-	l := locktest.AcquireBackground(t, c.Mutex("x"))
-	locktest.ReleaseBackground(t, l)
-	servers[1].DB.Set(t.Context(), "lock:x", "somebody", 0)
+	servers[0].DB.Set(t.Context(), "lock:x", "foreign", 0)
+	l := locktest.Acquire(t, c.Mutex("x"))
+	locktest.Release(t, l)
+	servers[1].DB.Set(t.Context(), "lock:x", "foreign", 0)
 	_, err := c.Mutex("x").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	if !strings.Contains(err.Error(), "without a time limit") {
 		t.Errorf("the error does not report the missing expiry: %v", err)
 	}
 	for _, s := range servers[:2] {
-		if s.DB.Get(t.Context(), "lock:x").Val() != "somebody" {
+		if s.DB.Get(t.Context(), "lock:x").Val() != "foreign" {
 			t.Error("the foreign key was modified")
 		}
 	}

@@ -48,7 +48,9 @@ func TestBootstrap_ConcurrentClients(t *testing.T) {
 // Only the first of three masters receives the resolution. It is then no longer new, so without a retry the others
 // might never be recognized as new.
 func TestBootstrap_RetriesResolution(t *testing.T) {
-	for how, lose := range map[string]func(*node.Op) locktest.Fault{"it is lost": locktest.Disconnect, "the answer is lost": locktest.DropReply} {
+	for how, lose := range map[string]func(*node.Op) locktest.Fault{
+		"it is lost": locktest.Disconnect, "the answer is lost": locktest.DropReply,
+	} {
 		t.Run(how, func(t *testing.T) {
 			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.Client()
@@ -161,7 +163,9 @@ func TestBootstrap_RequiresTwoChecks(t *testing.T) {
 			n.Wipe()
 		}
 		slow, quick := cl.Client(), cl.Client()
-		slow.Links[2].Inject(locktest.Only(node.Check, func(*node.Op) locktest.Fault { return locktest.Fault{Delay: locktest.NodeTimeout / 2} }))
+		slow.Links[2].Inject(locktest.Only(node.Check, func(*node.Op) locktest.Fault {
+			return locktest.Fault{Delay: locktest.NodeTimeout / 2}
+		}))
 		time.AfterFunc(locktest.NodeTimeout/4, func() {
 			locktest.Release(t, locktest.Acquire(t, quick.Mutex("b")))
 			quick.Links[1].Inject(locktest.Disconnect)

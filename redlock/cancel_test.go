@@ -16,7 +16,9 @@ func TestCancel_BeforeCallSendsNothing(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errCause)
 		for range 50 {
-			for _, acquire := range []func(context.Context) (*redlock.Lease, error){c.Mutex("a").Acquire, c.Mutex("a").TryAcquire} {
+			for _, acquire := range []func(context.Context) (*redlock.Lease, error){
+				c.Mutex("a").Acquire, c.Mutex("a").TryAcquire,
+			} {
 				l, err := acquire(ctx)
 				if l != nil {
 					t.Fatal("acquired with a canceled context")
@@ -40,7 +42,10 @@ func TestCancel_EndsWaitImmediately(t *testing.T) {
 	}{
 		"held":    {func(t *testing.T, cl *locktest.Cluster) { locktest.Hold(t, cl) }, redlock.ErrNotAcquired},
 		"stopped": {func(_ *testing.T, cl *locktest.Cluster) { cl.Nodes[0].Stop(); cl.Nodes[1].Stop() }, redlock.ErrNoQuorum},
-		"frozen":  {func(_ *testing.T, cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze() }, redlock.ErrNoQuorum},
+		"frozen": {
+			func(_ *testing.T, cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze() },
+			redlock.ErrNoQuorum,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +79,9 @@ func TestCancel_DeadlineInterruptsRound(t *testing.T) {
 		for _, n := range cl.Nodes {
 			n.Delay(locktest.NodeTimeout)
 		}
-		for _, acquire := range []func(*redlock.Mutex, context.Context) (*redlock.Lease, error){(*redlock.Mutex).Acquire, (*redlock.Mutex).TryAcquire} {
+		for _, acquire := range []func(*redlock.Mutex, context.Context) (*redlock.Lease, error){
+			(*redlock.Mutex).Acquire, (*redlock.Mutex).TryAcquire,
+		} {
 			ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 			locktest.WantElapsed(t, locktest.NodeTimeout/2, func() {
 				_, err := acquire(cl.Client().Mutex("a"), ctx)

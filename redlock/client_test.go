@@ -24,7 +24,8 @@ func TestClient_ZeroValue(t *testing.T) {
 	var c redlock.Client
 	rw := c.RWMutex("a")
 	for name, l := range map[string]redlock.Locker{
-		"mutex": c.Mutex("a"), "group": c.Group([]string{"a", "b"}), "semaphore": c.Semaphore("a", 2), "reader": rw.Reader(), "writer": rw.Writer(),
+		"mutex": c.Mutex("a"), "group": c.Group([]string{"a", "b"}), "semaphore": c.Semaphore("a",
+			2), "reader": rw.Reader(), "writer": rw.Writer(),
 	} {
 		_, err := l.Acquire(t.Context())
 		_, tried := l.TryAcquire(t.Context())
@@ -85,7 +86,9 @@ func TestClient_AwaitsSlowConnection(t *testing.T) {
 	t.Parallel()
 	_, addr, roots := startTLS(t)
 	link := redistest.NewSlowProxy(t, addr)
-	user := redis.NewClient(&redis.Options{Addr: link.Addr, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}})
+	user := redis.NewClient(&redis.Options{
+		Addr: link.Addr, TLSConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+	})
 	defer user.Close()
 	c, err := redlock.New([]*redis.Client{user}, locktest.WithRedisTimeout, redlock.WithTTL(time.Minute))
 	locktest.WantErr(t, err, nil)
@@ -93,7 +96,7 @@ func TestClient_AwaitsSlowConnection(t *testing.T) {
 	link.Set(locktest.RedisTimeout / 9) // each way: connects within the timeout, but replies after it
 	l, err := c.Mutex("far").TryAcquire(t.Context())
 	locktest.WantErr(t, err, nil)
-	locktest.ReleaseBackground(t, l)
+	locktest.Release(t, l)
 }
 
 func TestClient_RetriesOnFreshConnection(t *testing.T) {
@@ -104,7 +107,7 @@ func TestClient_RetriesOnFreshConnection(t *testing.T) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		return expiringConn{conn, epoch.Load(), &epoch}, err
 	}})
-	held := locktest.AcquireBackground(t, c.Mutex("held"))
+	held := locktest.Acquire(t, c.Mutex("held"))
 	for _, tt := range []struct {
 		name string
 		call func() error

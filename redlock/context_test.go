@@ -72,7 +72,9 @@ func TestDeadlock_BackgroundWorkAcquiresLater(t *testing.T) {
 					return g.Wait()
 				}
 				locktest.WantElapsed(t, 0, func() { locktest.WantErr(t, wait(ctx), redlock.ErrWouldDeadlock) })
-				locktest.WantElapsed(t, time.Minute, func() { locktest.WantErr(t, wait(limited(ctx)), redlock.ErrWouldDeadlock) })
+				locktest.WantElapsed(t, time.Minute, func() {
+					locktest.WantErr(t, wait(limited(ctx)), redlock.ErrWouldDeadlock)
+				})
 				return nil
 			})
 		}

@@ -210,7 +210,8 @@ func TestResume_GroupOnRealMasters(t *testing.T) {
 			events = append(events, fmt.Sprint("detached=", e.Detached))
 		}
 	}
-	c, err := redlock.Open(redistest.URLs(redistest.Start(t, 3)), redlock.WithObserver(record), redlock.WithNodeTimeout(4*time.Second))
+	c, err := redlock.Open(redistest.URLs(redistest.Start(t, 3)), redlock.WithObserver(record),
+		redlock.WithNodeTimeout(4*time.Second))
 	locktest.WantErr(t, err, nil)
 	defer c.Close()
 	group := c.Group([]string{"a", "b"}, longTTL)

@@ -43,7 +43,9 @@ func TestDo_ExtendsAndReleases(t *testing.T) {
 func TestDo_ReturnsErrorUnchanged(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client().Mutex("a")
-		for _, want := range []error{nil, errBody, redlock.ErrNotAcquired, redlock.ErrLeaseLost, fmt.Errorf("wrapped: %w", errBody)} {
+		for _, want := range []error{
+			nil, errBody, redlock.ErrNotAcquired, redlock.ErrLeaseLost, fmt.Errorf("wrapped: %w", errBody),
+		} {
 			if err := redlock.Do(t.Context(), m, func(context.Context) error { return want }); err != want { //nolint:errorlint // unchanged
 				t.Errorf("Do = %v, want %v", err, want)
 			}
@@ -79,7 +81,8 @@ func TestDo_ReportsLossFirst(t *testing.T) {
 				t.Errorf("the function returned %v, Do %v", own, err)
 			}
 			text := err.Error()
-			if !regexp.MustCompile(`^redlock: \w+ "a": lease lost: `).MatchString(text) || strings.Count(text, "lease lost") != 1 || strings.Contains(text, "\n") {
+			if !regexp.MustCompile(`^redlock: \w+ "a": lease lost: `).MatchString(text) ||
+				strings.Count(text, "lease lost") != 1 || strings.Contains(text, "\n") {
 				t.Errorf("%s", text)
 			}
 		}
@@ -238,10 +241,13 @@ func TestDo_ReportsLeaseLoss(t *testing.T) {
 		opts []redlock.Option
 		lose func(cl *locktest.Cluster)
 	}{
-		"majority wiped":   {nil, func(cl *locktest.Cluster) { locktest.Wipe(cl.Majority()) }},
-		"everything hangs": {nil, func(cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze(); cl.Nodes[2].Freeze() }},
-		"max hold":         {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*locktest.Cluster) {}},
-		"no extension":     {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*locktest.Cluster) {}},
+		"majority wiped": {nil, func(cl *locktest.Cluster) { locktest.Wipe(cl.Majority()) }},
+		"everything hangs": {
+			nil,
+			func(cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze(); cl.Nodes[2].Freeze() },
+		},
+		"max hold":     {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*locktest.Cluster) {}},
+		"no extension": {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*locktest.Cluster) {}},
 	}
 	for name, test := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -399,7 +405,9 @@ func TestDo_InvalidArguments(t *testing.T) {
 				fn = func(context.Context) error { panic("it ran") }
 			}
 			_, try := redlock.TryDo(t.Context(), test.locker, fn)
-			for _, err := range []error{value, try, redlock.Do(t.Context(), test.locker, fn), redlock.Lead(t.Context(), test.locker, fn)} {
+			for _, err := range []error{
+				value, try, redlock.Do(t.Context(), test.locker, fn), redlock.Lead(t.Context(), test.locker, fn),
+			} {
 				locktest.WantErr(t, err, redlock.ErrInvalid)
 				if err != nil && !strings.Contains(err.Error(), test.want) {
 					t.Errorf("%s: %v", name, err)

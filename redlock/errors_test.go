@@ -61,7 +61,8 @@ func TestError_ListsVotesInOrder(t *testing.T) {
 		}
 		for i, want := range []redlock.Vote{redlock.VoteRefused, redlock.VoteUnknown, redlock.VoteUnknown} {
 			v := e.Votes[i]
-			if v.Node != cl.Nodes[i].String() || v.Vote != want || (v.Reason != "") != (want == redlock.VoteRefused) || (v.Err != nil) != (want == redlock.VoteUnknown) {
+			if v.Node != cl.Nodes[i].String() || v.Vote != want || (v.Reason != "") != (want == redlock.VoteRefused) ||
+				(v.Err != nil) != (want == redlock.VoteUnknown) {
 				t.Errorf("vote %d is %+v, want %s", i, v, want)
 			}
 			if !strings.Contains(err.Error(), v.Node) {
@@ -137,7 +138,8 @@ func TestError_NamesHolderWithoutID(t *testing.T) {
 			lease := locktest.Acquire(t, l)
 			_, err := l.TryAcquire(t.Context())
 			host, hostErr := os.Hostname()
-			if want := fmt.Sprintf("held by %s (pid %d)", host, os.Getpid()); hostErr != nil || !strings.Contains(err.Error(), want) {
+			if want := fmt.Sprintf("held by %s (pid %d)", host, os.Getpid()); hostErr != nil ||
+				!strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %q", err, want)
 			}
 			if strings.Contains(err.Error(), lease.Holder()) {
@@ -173,13 +175,19 @@ func TestError_LeaseLossNamesOutage(t *testing.T) {
 			if !errors.As(err, &e) || len(e.Votes) != 3 || e.Votes[0].Err == nil || e.Votes[1].Err == nil {
 				t.Errorf("%s: the error lacks the votes: %v", what, err)
 			}
-			for _, want := range []string{"its time ran out", "extensions had failed", "n1: unknown, connection refused", "n2: unknown, no answer within"} {
+			for _, want := range []string{
+				"its time ran out",
+				"extensions had failed",
+				"n1: unknown, connection refused",
+				"n2: unknown, no answer within",
+			} {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("%s: %v does not contain %q", what, err, want)
 				}
 			}
 		}
-		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "lease lost") != 1 || !strings.Contains(got, `name=a reason="its time ran out`) {
+		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "lease lost") != 1 ||
+			!strings.Contains(got, `name=a reason="its time ran out`) {
 			t.Errorf("logged %s", got)
 		}
 	})
@@ -193,11 +201,23 @@ func TestError_NamesHolderOfContendedLock(t *testing.T) {
 			lock func(c *redlock.Client, name string) redlock.Locker
 			want string
 		}{
-			"mutex":      {func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name) }, "held by web-3 for"},
-			"fair":       {func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name, redlock.WithFair(true)) }, "held by web-3 for"},
-			"one permit": {func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 1) }, "held by web-3 for"},
-			"permits":    {func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 2) }, "held by web-3 and others for"},
-			"writer":     {func(c *redlock.Client, name string) redlock.Locker { return c.RWMutex(name).Writer() }, "held by web-3 for"},
+			"mutex": {func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name) }, "held by web-3 for"},
+			"fair": {
+				func(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name, redlock.WithFair(true)) },
+				"held by web-3 for",
+			},
+			"one permit": {
+				func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 1) },
+				"held by web-3 for",
+			},
+			"permits": {
+				func(c *redlock.Client, name string) redlock.Locker { return c.Semaphore(name, 2) },
+				"held by web-3 and others for",
+			},
+			"writer": {
+				func(c *redlock.Client, name string) redlock.Locker { return c.RWMutex(name).Writer() },
+				"held by web-3 for",
+			},
 		} {
 			locktest.Acquire(t, tt.lock(web.Client, name))
 			if name == "permits" {
@@ -282,14 +302,20 @@ func errorCases() []errorCase {
 		_, err := c.Mutex("a", opts...).Acquire(ctx)
 		return err
 	}
-	broken, denied := locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
+	broken, denied := locktest.Reply(node.Failed(locktest.ErrReplyLost,
+		false)), locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
 	once := redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})
 	return []errorCase{
 		{"held", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			return try(t, c)
 		}, []string{"not acquired"}},
-		{"outage", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { c.Inject(broken); return try(t, c) }, []string{"no quorum", "node"}},
+		{
+			"outage",
+			"acquire",
+			func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { c.Inject(broken); return try(t, c) },
+			[]string{"no quorum", "node"},
+		},
 		{"one held, one down, one free", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.SetLock(t, cl.Nodes[0], "a", "foreign", time.Hour)
 			c.Links[1].Inject(broken)
@@ -344,7 +370,12 @@ func errorCases() []errorCase {
 			c.Inject(denied)
 			return wait(t.Context(), c)
 		}, []string{"no quorum", "node"}},
-		{"closed", "acquire", func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { _ = c.Close(); return try(t, c) }, []string{"closed"}},
+		{
+			"closed",
+			"acquire",
+			func(t *testing.T, _ *locktest.Cluster, c *locktest.Client) error { _ = c.Close(); return try(t, c) },
+			[]string{"closed"},
+		},
 		{"closed while waiting", "acquire", func(t *testing.T, cl *locktest.Cluster, c *locktest.Client) error {
 			locktest.Hold(t, cl)
 			time.AfterFunc(time.Second, func() { _ = c.Close() })

@@ -74,7 +74,9 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		}
 		for ctx.Err() == nil {
 			time.Sleep(20 * ms)
-			kinds := slices.DeleteFunc(queueKeySuffixes(cl.Nodes[:1]), func(k string) bool { return !strings.Contains(k, ":line") && !strings.Contains(k, ":seats") })
+			kinds := slices.DeleteFunc(queueKeySuffixes(cl.Nodes[:1]), func(k string) bool {
+				return !strings.Contains(k, ":line") && !strings.Contains(k, ":seats")
+			})
 			if len(kinds) > 0 {
 				locktest.Evict(cl.Nodes[:1], kinds[rand.IntN(len(kinds))])
 			}

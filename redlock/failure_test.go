@@ -42,14 +42,14 @@ func TestFailure_TwoOfFiveMastersUnderLoad(t *testing.T) {
 				before.Add(1)
 				after.Go(func() {
 					for range 50 {
-						locktest.ReleaseBackground(t, locktest.AcquireBackground(t, m))
+						locktest.Release(t, locktest.Acquire(t, m))
 					}
-					held := locktest.AcquireBackground(t, m)
+					held := locktest.Acquire(t, m)
 					before.Done()
 					<-failed
-					locktest.ReleaseBackground(t, held)
+					locktest.Release(t, held)
 					for range 50 {
-						locktest.ReleaseBackground(t, locktest.AcquireBackground(t, m))
+						locktest.Release(t, locktest.Acquire(t, m))
 					}
 				})
 			}
@@ -128,7 +128,8 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 			urls, seen := tt.make(t)
 			c := locktest.OpenURLs(t, urls)
 			_, err := c.Mutex("x", redlock.WithWait(time.Minute)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, redlock.ErrWaitExpired, context.DeadlineExceeded)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, redlock.ErrWaitExpired,
+				context.DeadlineExceeded)
 			var fromRedis redis.Error
 			if !errors.As(err, &fromRedis) || !strings.Contains(err.Error(), tt.code) {
 				t.Errorf("reply %s is missing from %v", tt.code, err)
@@ -149,11 +150,11 @@ func TestFailure_PermanentOnMinorityIsTolerated(t *testing.T) {
 	servers[0].DB.LPush(t.Context(), "lock:x", "1")
 	servers[1].DB.Do(t.Context(), "CONFIG", "SET", "requirepass", "")
 	c := locktest.Open(t, servers)
-	l := locktest.AcquireBackground(t, c.Mutex("x"))
+	l := locktest.Acquire(t, c.Mutex("x"))
 	if err := l.Extend(t.Context(), 5*time.Second); err != nil {
 		t.Error(err)
 	}
-	locktest.ReleaseBackground(t, l)
+	locktest.Release(t, l)
 	if n := servers[0].DB.LLen(t.Context(), "lock:x").Val(); n != 1 {
 		t.Errorf("the foreign key was modified")
 	}
@@ -172,7 +173,7 @@ func TestFailure_LeasesSurviveOutOfMemory(t *testing.T) {
 	}
 	leases := map[string]*redlock.Lease{}
 	for name, l := range lockers {
-		leases[name] = locktest.AcquireBackground(t, l)
+		leases[name] = locktest.Acquire(t, l)
 	}
 	for _, s := range servers {
 		s.DB.ConfigSet(t.Context(), "maxmemory", "1")
@@ -199,7 +200,11 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 		code        string
 		begin, pass func(s *redistest.Server)
 	}{
-		{"OOM", func(s *redistest.Server) { config(s, "maxmemory", "1") }, func(s *redistest.Server) { config(s, "maxmemory", "0") }},
+		{
+			"OOM",
+			func(s *redistest.Server) { config(s, "maxmemory", "1") },
+			func(s *redistest.Server) { config(s, "maxmemory", "0") },
+		},
 		{
 			"READONLY", func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "127.0.0.1", "1") },
 			func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "NO", "ONE") },
@@ -225,7 +230,8 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			servers := redistest.Start(t, 3, "--enable-protected-configs yes")
 			c := locktest.Open(t, servers, redlock.WithRestartGuard(false)) // a former replica would be quarantined
 			locktest.WarmUp(t, c, servers)
-			held := locktest.AcquireBackground(t, c.Mutex("held", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)))
+			held := locktest.Acquire(t, c.Mutex("held", redlock.WithTTL(time.Minute),
+				redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)))
 			for _, s := range servers[:2] {
 				tt.begin(s)
 			}
@@ -239,12 +245,12 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			for _, s := range servers[:2] {
 				tt.pass(s)
 			}
-			locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
+			locktest.Release(t, locktest.Acquire(t, c.Mutex("x")))
 			redistest.Eventually(t, "the lease is extended again", func() bool { return held.Until().After(extended) })
 			if err := held.Verify(t.Context()); err != nil {
 				t.Errorf("a transient fault ended the lease: %v", err)
 			}
-			locktest.ReleaseBackground(t, held)
+			locktest.Release(t, held)
 			locktest.AwaitNoLocks(t, servers)
 		})
 	}
@@ -258,7 +264,9 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 		"-LOADING Redis is loading the dataset in memory", "-NOSCRIPT No matching script. Please use EVAL.", "-ERR unknown command",
 		"-MOVED 1 127.0.0.1:1", "-CLUSTERDOWN The cluster is down", "-ERR max number of clients reached", "+OK", ":0", "$-1", "*0", "*1\r\n:0", "%1\r\n+a\r\n:1",
 	} {
-		c := locktest.OpenURLs(t, []string{"redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply)})
+		c := locktest.OpenURLs(t, []string{
+			"redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply),
+		})
 		clients.Go(func() {
 			defer c.Close() // slow, because the rollback is never acknowledged
 			_, err := c.Mutex("x").TryAcquire(t.Context())
@@ -274,7 +282,9 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 }
 
 func TestFailure_NamesUnreachableHosts(t *testing.T) {
-	for host, cause := range map[string]error{"127.0.0.1:" + redistest.FreePort(t): syscall.ECONNREFUSED, "no-such-host.invalid": nil} {
+	for host, cause := range map[string]error{
+		"127.0.0.1:" + redistest.FreePort(t): syscall.ECONNREFUSED, "no-such-host.invalid": nil,
+	} {
 		c := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host})
 		_, err := c.Mutex("x").TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
@@ -300,7 +310,9 @@ func TestFailure_WrongPasswordLeaksNoConnection(t *testing.T) {
 	}
 	eye := redis.NewClient(&redis.Options{Addr: s.Addr, Password: "secret"})
 	defer eye.Close()
-	redistest.Eventually(t, "few connections are open", func() bool { return strings.Count(eye.ClientList(t.Context()).Val(), "\n") <= 5 })
+	redistest.Eventually(t, "few connections are open", func() bool {
+		return strings.Count(eye.ClientList(t.Context()).Val(), "\n") <= 5
+	})
 }
 
 // Failures belong in the client's log, not on stderr. The test is not parallel because the go-redis logger is global.

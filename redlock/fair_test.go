@@ -16,7 +16,7 @@ import (
 // Groups and mutexes that share a name are served in arrival order, regardless of clock skew.
 func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 	t.Parallel()
-	for name, trouble := range map[string]func(cl *locktest.Cluster){
+	for name, fault := range map[string]func(cl *locktest.Cluster){
 		"healthy": func(*locktest.Cluster) {},
 		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
 		"slow":    func(cl *locktest.Cluster) { cl.Nodes[0].Delay(40 * ms) },
@@ -28,7 +28,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
 				x := newGroupChecker(t, seed, "a", "b", "c", "d")
 				l := locktest.Acquire(t, cl.Client(redlock.WithTTL(time.Hour)).Group([]string{"a", "b", "c", "d"}))
-				trouble(cl)
+				fault(cl)
 				var wg sync.WaitGroup
 				for i := range locktest.Size(50, 10) {
 					lk := randomLocker(cl.ClientWithClock(locktest.SkewedClock(time.Duration(rnd.IntN(7)-3)*time.Hour)).Client, rnd, redlock.WithFair(true))
@@ -102,14 +102,14 @@ func TestFair_SkipsDeadWaiters(t *testing.T) {
 				chk := locktest.NewChecker(t, 0)
 				var wg, dead sync.WaitGroup
 				ctx, cancel := context.WithCancel(t.Context())
-				var dying []*locktest.Client
+				var crashed []*locktest.Client
 				for i := range 60 {
 					c := cl.Client()
 					lk := locktest.ExclusiveKinds[kind](c.Client)
 					if i%3 == 2 {
 						wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 5*ms) })
 					} else {
-						dying = append(dying, c)
+						crashed = append(crashed, c)
 						dead.Go(func() {
 							if l, err := lk.Acquire(ctx); err == nil {
 								t.Error("a crashed client acquired the lock: ", l.Holder())
@@ -118,7 +118,7 @@ func TestFair_SkipsDeadWaiters(t *testing.T) {
 					}
 					time.Sleep(2 * ms)
 				}
-				for _, c := range dying {
+				for _, c := range crashed {
 					c.Inject(locktest.Disconnect)
 				}
 				start := time.Now()
@@ -183,7 +183,8 @@ func TestFair_MinHoldKeepsOrder(t *testing.T) {
 				wg.Wait()
 				for i := 1; i < len(chk.Grants); i++ {
 					if d := chk.Grants[i].At.Sub(chk.Grants[i-1].At); d < 500*ms-ms || d > 800*ms {
-						t.Errorf("%d acquired %v after %d, whose minimum hold is 500 ms", chk.Grants[i].ID, d, chk.Grants[i-1].ID)
+						t.Errorf("%d acquired %v after %d, whose minimum hold is 500 ms", chk.Grants[i].ID, d,
+							chk.Grants[i-1].ID)
 					}
 				}
 				if kind != "mutex" && kind != "group" {
@@ -298,8 +299,8 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 					for i := range 10 {
 						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-5)*time.Hour)))
 					}
-					var wg, troubles sync.WaitGroup
-					troubles.Go(func() { injectTransientFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 1)), 6*time.Second) })
+					var wg, faults sync.WaitGroup
+					faults.Go(func() { injectTransientFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 1)), 6*time.Second) })
 					time.AfterFunc(4*time.Second, func() { _ = l.Release(t.Context()) })
 					for i := range waiters {
 						lk := locktest.ExclusiveKinds[kind](clients[i%10].Client)
@@ -308,7 +309,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 					}
 					wg.Wait()
 					cancel()
-					troubles.Wait()
+					faults.Wait()
 					chk.WantOrder(waiters)
 				})
 			})
@@ -324,21 +325,21 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				var mu sync.Mutex
 				rnd := rand.New(rand.NewPCG(seed, 1))
-				chance := func(n int) int { mu.Lock(); defer mu.Unlock(); return rnd.IntN(n) }
+				randN := func(n int) int { mu.Lock(); defer mu.Unlock(); return rnd.IntN(n) }
 				chk := locktest.NewChecker(t, seed)
 				var wg sync.WaitGroup
 				for i := range 150 {
 					c := cl.Client()
 					for j, link := range c.Links {
 						link.Inject(func(*node.Op) locktest.Fault {
-							luck := chance(16)
+							roll := randN(16)
 							switch {
-							case j == i%3 && luck < 4:
+							case j == i%3 && roll < 4:
 								return locktest.Fault{DropReply: true}
-							case j == i%3 && luck < 7:
+							case j == i%3 && roll < 7:
 								return locktest.Disconnect(nil)
 							}
-							return locktest.Fault{Delay: time.Duration(1+chance(20)) * ms}
+							return locktest.Fault{Delay: time.Duration(1+randN(20)) * ms}
 						})
 					}
 					lk := locktest.ExclusiveKinds[kind](c.Client)
@@ -422,7 +423,9 @@ func randomLocker(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redloc
 }
 
 // injectTransientFaults fails one master at a time without data loss, pausing for rest after each fault.
-func injectTransientFaults(ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, rest time.Duration) {
+func injectTransientFaults(
+	ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, rest time.Duration,
+) {
 	for ctx.Err() == nil {
 		i := rnd.IntN(len(cl.Nodes))
 		n := cl.Nodes[i]
@@ -440,7 +443,12 @@ func injectTransientFaults(ctx context.Context, cl *locktest.Cluster, clients []
 		default:
 			for _, c := range clients {
 				late := time.Duration(rnd.IntN(3000)) * ms
-				c.Links[i].Inject([]locktest.Injector{nil, locktest.Disconnect, locktest.DropReply, func(*node.Op) locktest.Fault { return locktest.Fault{Late: late} }}[rnd.IntN(4)])
+				c.Links[i].Inject([]locktest.Injector{
+					nil,
+					locktest.Disconnect,
+					locktest.DropReply,
+					func(*node.Op) locktest.Fault { return locktest.Fault{Late: late} },
+				}[rnd.IntN(4)])
 			}
 			heal = func() {
 				for _, c := range clients {

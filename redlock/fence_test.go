@@ -53,8 +53,16 @@ func TestFence_RejectedLeaseIsReleased(t *testing.T) {
 			return fmt.Errorf("%s %d: %w", name, t, fencing.ErrStale)
 		}, fencing.ErrStale},
 		{"guard unavailable", func(context.Context, string, fencing.Token) error { return broken }, broken},
-		{"it hangs", func(ctx context.Context, _ string, _ fencing.Token) error { <-ctx.Done(); return ctx.Err() }, context.DeadlineExceeded},
-		{"check outlasts the lease", func(context.Context, string, fencing.Token) error { time.Sleep(2 * ttl); return nil }, context.DeadlineExceeded},
+		{
+			"it hangs",
+			func(ctx context.Context, _ string, _ fencing.Token) error { <-ctx.Done(); return ctx.Err() },
+			context.DeadlineExceeded,
+		},
+		{
+			"check outlasts the lease",
+			func(context.Context, string, fencing.Token) error { time.Sleep(2 * ttl); return nil },
+			context.DeadlineExceeded,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -106,7 +114,8 @@ func TestLead_RetriesFenceErrors(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			l := locktest.Acquire(t, cl.Client().Mutex("a"))
 			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
-			locktest.WantErr(t, redlock.Lead(t.Context(), cl.Client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), locktest.Noop), nil)
+			locktest.WantErr(t, redlock.Lead(t.Context(),
+				cl.Client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), locktest.Noop), nil)
 		})
 	})
 }

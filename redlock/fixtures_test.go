@@ -134,7 +134,9 @@ func wantAcquireError(t *testing.T, l redlock.Locker, text string) {
 }
 
 // newWrapped returns a client whose connections are wrapped by wrap.
-func newWrapped(t *testing.T, servers []*redistest.Server, wrap func(net.Conn) net.Conn, opt redlock.ClientOption) *redlock.Client {
+func newWrapped(
+	t *testing.T, servers []*redistest.Server, wrap func(net.Conn) net.Conn, opt redlock.ClientOption,
+) *redlock.Client {
 	t.Helper()
 	clients := make([]*redis.Client, len(servers))
 	for i, s := range servers {

@@ -74,7 +74,8 @@ func TestGroup_AllOrNothing(t *testing.T) {
 			_, err := c.Group([]string{"a", "b", "c"}).TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 			e := &redlock.Error{}
-			if !errors.As(err, &e) || e.Votes[0].Name != held || !strings.Contains(err.Error(), fmt.Sprintf("%q is held by ", held)) {
+			if !errors.As(err, &e) || e.Votes[0].Name != held ||
+				!strings.Contains(err.Error(), fmt.Sprintf("%q is held by ", held)) {
 				t.Errorf("the error does not name %q: %v", held, err)
 			}
 			cl.WantLocks(3)
@@ -213,7 +214,9 @@ func TestGroup_InvalidNames(t *testing.T) {
 			{[]string{"a", strings.Repeat("x", redlock.MaxNameLen+1)}, "maximum is 512"},
 			{many, "1001 names, the maximum is 1000"},
 		} {
-			for _, f := range []func(context.Context) (*redlock.Lease, error){c.Group(tt.names).Acquire, c.Group(tt.names).TryAcquire} {
+			for _, f := range []func(context.Context) (*redlock.Lease, error){
+				c.Group(tt.names).Acquire, c.Group(tt.names).TryAcquire,
+			} {
 				_, err := f(t.Context())
 				locktest.WantErr(t, err, redlock.ErrInvalid)
 				if !strings.Contains(err.Error(), tt.want) {
@@ -273,11 +276,13 @@ func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 		defer cancel()
 		go func() { _, _ = group.Group([]string{"a", "z"}).Acquire(ctx) }()
 		time.Sleep(10 * ms)
-		free, heard := time.Now(), waiter.Links[0].Messages.Load()
+		free, messages := time.Now(), waiter.Links[0].Messages.Load()
 		for _, n := range cl.Nodes {
-			nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{locktest.Keys(t, "z")}, Holder: attempt, Rollback: true})
+			nodetest.Ask(n, &node.Op{
+				Kind: node.Release, Keys: []node.Keys{locktest.Keys(t, "z")}, Holder: attempt, Rollback: true,
+			})
 		}
-		if d := (<-got).Sub(free); d > 50*ms || waiter.Links[0].Messages.Load() == heard { // a poll may have coincided
+		if d := (<-got).Sub(free); d > 50*ms || waiter.Links[0].Messages.Load() == messages { // a poll may have coincided
 			t.Errorf("the lock was free for %v without a wakeup", d)
 		}
 	})

@@ -18,7 +18,8 @@ func TestHealth_ReportsEachMaster(t *testing.T) {
 		cl.Nodes[1].ClockStep(time.Hour)
 		all, err := c.Health(t.Context())
 		locktest.WantErr(t, err, nil)
-		if h := all[0]; h.Node != "n1" || h.Latency != 10*time.Millisecond || h.Skew != 0 || h.Role != "master" || h.ID == "" || h.ID == all[1].ID {
+		if h := all[0]; h.Node != "n1" || h.Latency != 10*time.Millisecond || h.Skew != 0 || h.Role != "master" ||
+			h.ID == "" || h.ID == all[1].ID {
 			t.Errorf("%+v", h)
 		}
 		if h := all[1]; h.Latency != 0 || h.Skew != time.Hour {

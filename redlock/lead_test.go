@@ -203,11 +203,16 @@ func TestLead_ReturnsPermanentErrors(t *testing.T) {
 		want error
 		harm func(c *locktest.Client)
 	}{
-		"invalid":        {"", nil, redlock.ErrInvalid, func(*locktest.Client) {}},
-		"closed":         {"a", nil, redlock.ErrClosed, func(c *locktest.Client) { _ = c.Close() }},
-		"wrong password": {"a", redlock.WithWait(time.Hour), redlock.ErrNoQuorum, func(c *locktest.Client) { c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true))) }},
-		"refused token":  {"a", redlock.WithFence(rejectingGuard{}), redlock.ErrNotFenced, func(*locktest.Client) {}},
-		"self-deadlock":  {"outer", nil, redlock.ErrWouldDeadlock, func(*locktest.Client) {}},
+		"invalid": {"", nil, redlock.ErrInvalid, func(*locktest.Client) {}},
+		"closed":  {"a", nil, redlock.ErrClosed, func(c *locktest.Client) { _ = c.Close() }},
+		"wrong password": {
+			"a",
+			redlock.WithWait(time.Hour),
+			redlock.ErrNoQuorum,
+			func(c *locktest.Client) { c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true))) },
+		},
+		"refused token": {"a", redlock.WithFence(rejectingGuard{}), redlock.ErrNotFenced, func(*locktest.Client) {}},
+		"self-deadlock": {"outer", nil, redlock.ErrWouldDeadlock, func(*locktest.Client) {}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

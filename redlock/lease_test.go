@@ -34,14 +34,14 @@ func TestLease_ConcurrentReadsWhileEnding(t *testing.T) {
 				var wg sync.WaitGroup
 				for range 4 {
 					wg.Go(func() {
-						over := false
+						ended := false
 						for range 100 {
 							err := l.Context().Err()
 							valid, until, cause := l.Validity(), l.Until(), context.Cause(l.Context())
-							if over && (valid != 0 || err == nil || cause == nil || until.After(time.Now())) {
+							if ended && (valid != 0 || err == nil || cause == nil || until.After(time.Now())) {
 								t.Errorf("an ended lease became valid again: %v, %v, %v", valid, err, cause)
 							}
-							over = over || valid == 0 && err != nil
+							ended = ended || valid == 0 && err != nil
 							_, _, _, _ = l.Holder(), l.Token(), l.Names(), l.AutoExtending()
 							time.Sleep(15 * time.Millisecond)
 						}
@@ -67,8 +67,8 @@ func TestLease_NotifiesEarlyAndLateListeners(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		early, late := make(chan error, 1), make(chan error, 1)
-		listen := func(heard chan error) {
-			context.AfterFunc(l.Context(), func() { heard <- context.Cause(l.Context()) })
+		listen := func(messages chan error) {
+			context.AfterFunc(l.Context(), func() { messages <- context.Cause(l.Context()) })
 		}
 		listen(early)
 		time.Sleep(ttl)
@@ -161,9 +161,9 @@ func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
 			c := cl.Client(redlock.WithTTL(time.Second), redlock.WithAutoExtend(true))
 			for _, link := range c.Links {
 				d := time.Duration(rnd.IntN(int(locktest.NodeTimeout))) + 1
-				lineRnd := rand.New(rand.NewPCG(seed, uint64(d)))
+				linkRnd := rand.New(rand.NewPCG(seed, uint64(d)))
 				link.Inject(func(op *node.Op) locktest.Fault {
-					if op.Kind == node.Extend && lineRnd.IntN(3) == 0 {
+					if op.Kind == node.Extend && linkRnd.IntN(3) == 0 {
 						return locktest.Fault{Late: d}
 					}
 					return locktest.Fault{Delay: d}
@@ -211,7 +211,8 @@ func TestLease_SuspendDuringExtension(t *testing.T) {
 func TestLease_ZeroValue(t *testing.T) {
 	none, _ := redlock.FromContext(t.Context())
 	for what, l := range map[string]*redlock.Lease{"nil": none, "zero": {}} {
-		if l.Name() != "" || l.Names() != nil || l.Token() != 0 || l.Holder() != "" || l.Position() != 0 || l.Permit() != -1 || l.AutoExtending() || !l.Until().IsZero() {
+		if l.Name() != "" || l.Names() != nil || l.Token() != 0 || l.Holder() != "" || l.Position() != 0 ||
+			l.Permit() != -1 || l.AutoExtending() || !l.Until().IsZero() {
 			t.Errorf("%s: the lease describes a lock", what)
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
@@ -223,7 +224,8 @@ func TestLease_ZeroValue(t *testing.T) {
 			"Context": context.Cause(l.Context()),
 			"Do":      redlock.Do(t.Context(), fixedLocker{l}, func(context.Context) error { panic("it ran") }),
 		} {
-			if !errors.Is(err, redlock.ErrLeaseLost) || !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), "inside of Do from FromContext") {
+			if !errors.Is(err, redlock.ErrLeaseLost) || !errors.Is(err, redlock.ErrInvalid) ||
+				!strings.Contains(err.Error(), "inside of Do from FromContext") {
 				t.Errorf("%s, %s: %v", what, name, err)
 			}
 		}
@@ -288,7 +290,8 @@ func TestLease_SuspendEndsImmediately(t *testing.T) {
 func TestLease_SuspendCountsTowardMaxHold(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		clock := &locktest.FakeClock{}
-		l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a", redlock.WithTTL(3*time.Hour), redlock.WithMaxHold(time.Hour)))
+		l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a", redlock.WithTTL(3*time.Hour),
+			redlock.WithMaxHold(time.Hour)))
 		clock.Advance(2 * time.Hour)
 		if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
 			t.Errorf("the context ended after %v of running time", d)

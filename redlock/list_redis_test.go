@@ -25,7 +25,8 @@ func TestList_SharedDatabase(t *testing.T) {
 	}
 	var log redistest.Log
 	for _, prefix := range []string{"unlock", "lock", "l*", "l?ck", "[l]ock", `lo\ck`} {
-		c := locktest.Open(t, servers, redlock.WithKeyPrefix(prefix), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		c := locktest.Open(t, servers, redlock.WithKeyPrefix(prefix),
+			redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		wantListed(t, c, "")
 		wantListed(t, c, "", holdAllKinds(t, locktest.Open(t, servers, redlock.WithKeyPrefix(prefix)))...)
 		_ = c.Close()

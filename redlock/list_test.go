@@ -19,7 +19,7 @@ func TestList_AllKinds(t *testing.T) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			cl.Options = locktest.Unguarded
 			c := cl.Client(redlock.WithKeyPrefix(prefix), redlock.WithLabel("web-1"))
-			locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Semaphore("released", 2)))
+			locktest.Release(t, locktest.Acquire(t, c.Semaphore("released", 2)))
 			// A minimum hold is invalid for semaphores, but must not keep a client from listing them.
 			observer := cl.Client(redlock.WithKeyPrefix(prefix), redlock.WithMinHold(time.Second))
 			s := wantListed(t, observer.Client, "", holdAllKinds(t, c.Client)...)[1]
@@ -33,7 +33,7 @@ func TestList_AllKinds(t *testing.T) {
 func TestList_Patterns(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client().Client
-		locktest.AcquireBackground(t, c.Group([]string{"a*", "a/b", "a1", "aé", "x\n\xff"}))
+		locktest.Acquire(t, c.Group([]string{"a*", "a/b", "a1", "aé", "x\n\xff"}))
 		wantListed(t, c, "a*", "a* mutex", "a/b mutex", "a1 mutex", "aé mutex")
 		wantListed(t, c, "a?", "a* mutex", "a1 mutex", "aé mutex")
 		wantListed(t, c, `a\*`, "a* mutex")
@@ -63,7 +63,7 @@ func TestList_MergesMasters(t *testing.T) {
 func TestList_WaitersWithoutHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client().Client
-		locktest.AcquireBackground(t, cl.Client().Mutex("job"))
+		locktest.Acquire(t, cl.Client().Mutex("job"))
 		go func() { _, _ = c.Mutex("job", redlock.WithFair(true)).Acquire(t.Context()) }()
 		synctest.Wait()
 		locktest.Evict(cl.Nodes, "lock:job")
@@ -79,7 +79,7 @@ func TestList_FailedMinorityCostsOneTimeout(t *testing.T) {
 			c := cl.Client()
 			const count = 50
 			for i := range count {
-				locktest.AcquireBackground(t, c.Mutex(strconv.Itoa(i)))
+				locktest.Acquire(t, c.Mutex(strconv.Itoa(i)))
 			}
 			fail(cl.Nodes[0])
 			start := time.Now()
@@ -158,7 +158,15 @@ func holdAllKinds(t *testing.T, c *redlock.Client) []string {
 		c.Mutex("a", long), c.Semaphore("a", 3, long), c.Semaphore("a", 3, long), c.RWMutex("a", long).Reader(),
 		c.RWMutex("b}:c", long).Writer(), c.Group([]string{"{g}:1", "{g}:2"}, long), c.Semaphore("{g}:3", 1, long),
 	} {
-		locktest.AcquireBackground(t, l)
+		locktest.Acquire(t, l)
 	}
-	return []string{"a mutex", "a semaphore", "a read-write", "b}:c read-write", "{g}:1 mutex", "{g}:2 mutex", "{g}:3 semaphore"}
+	return []string{
+		"a mutex",
+		"a semaphore",
+		"a read-write",
+		"b}:c read-write",
+		"{g}:1 mutex",
+		"{g}:2 mutex",
+		"{g}:3 semaphore",
+	}
 }

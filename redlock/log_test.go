@@ -37,13 +37,15 @@ func TestLog_ReportsOutageAndRecovery(t *testing.T) {
 			}
 		})
 		locktest.WantErr(t, redlock.Do(context.Background(), c.Mutex("a"), locktest.Noop), nil)
-		over := log.Since(7)
-		if len(over) != 4 {
-			t.Fatalf("%q", over)
+		ended := log.Since(7)
+		if len(ended) != 4 {
+			t.Fatalf("%q", ended)
 		}
-		for i, want := range []string{"a master votes again", "a master votes again", "there is a quorum again", "a master votes again"} {
-			if !strings.HasPrefix(over[i], "level=INFO") || !strings.Contains(over[i], want) {
-				t.Errorf("%q, want %q", over[i], want)
+		for i, want := range []string{
+			"a master votes again", "a master votes again", "there is a quorum again", "a master votes again",
+		} {
+			if !strings.HasPrefix(ended[i], "level=INFO") || !strings.Contains(ended[i], want) {
+				t.Errorf("%q, want %q", ended[i], want)
 			}
 		}
 	})
@@ -81,8 +83,9 @@ func TestLog_ReportsQuarantinedMajority(t *testing.T) {
 			t.Errorf("logged %s", got)
 		}
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
-		if news := strings.Join(log.Since(0), "\n"); !strings.Contains(news, "there is a quorum again") || strings.Count(news, "votes again") != 2 {
-			t.Errorf("logged %s", news)
+		if lines := strings.Join(log.Since(0), "\n"); !strings.Contains(lines, "there is a quorum again") ||
+			strings.Count(lines, "votes again") != 2 {
+			t.Errorf("logged %s", lines)
 		}
 	})
 }
@@ -106,18 +109,20 @@ func TestLog_OutageEndsWhenMastersVote(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			locktest.WantErr(t, l.Extend(t.Context(), 5*time.Minute), nil)
 		}
-		if got := strings.Join(log.Since(0), "\n"); strings.Contains(got, "votes again") || strings.Contains(got, "quorum again") {
+		if got := strings.Join(log.Since(0), "\n"); strings.Contains(got, "votes again") ||
+			strings.Contains(got, "quorum again") {
 			t.Errorf("while no master votes: %s", got)
 		}
 		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false")
-		news := locktest.FilterEvents[redlock.NodeEvent](rec.Since(0))
-		if last, _ := news[len(news)-1].(redlock.NodeEvent); len(news) != 4 || !last.Up {
-			t.Errorf("events for two recovered masters: %+v", news)
+		lines := locktest.FilterEvents[redlock.NodeEvent](rec.Since(0))
+		if last, _ := lines[len(lines)-1].(redlock.NodeEvent); len(lines) != 4 || !last.Up {
+			t.Errorf("events for two recovered masters: %+v", lines)
 		}
 		time.Sleep(time.Minute)
 		locktest.WantErr(t, l.Extend(t.Context(), 5*time.Minute), nil)
 		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false", "quorum up: true")
-		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "votes again") != 2 || strings.Count(got, "quorum again") != 1 {
+		if got := strings.Join(log.Since(0), "\n"); strings.Count(got, "votes again") != 2 ||
+			strings.Count(got, "quorum again") != 1 {
 			t.Errorf("after recovery: %s", got)
 		}
 	})

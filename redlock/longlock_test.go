@@ -66,12 +66,14 @@ func TestLongLock_SurvivesRollingRestarts(t *testing.T) {
 		"until it is released": func(t *testing.T, l *redlock.Lease) {
 			locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
 		},
-		"until its holder learns of the loss": func(t *testing.T, l *redlock.Lease) { locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost) },
+		"until its holder learns of the loss": func(t *testing.T, l *redlock.Lease) {
+			locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
+		},
 	} {
-		for kind, of := range locktest.ConflictingPairs() {
+		for kind, pair := range locktest.ConflictingPairs() {
 			t.Run(how+", "+kind, func(t *testing.T) {
 				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					l, rival := locktest.Acquire(t, of[0](cl.Client().Client, longTTL)), of[1](cl.Client().Client)
+					l, rival := locktest.Acquire(t, pair[0](cl.Client().Client, longTTL)), pair[1](cl.Client().Client)
 					cl.RollingRestart(0, 1, 2, 0, 1, 2)
 					time.Sleep(5 * time.Minute)
 					locktest.WantTry(t, rival, redlock.ErrNotAcquired)
@@ -97,7 +99,8 @@ func TestLongLock_ForceReleaseRemovesCopies(t *testing.T) {
 					m := cl.Client().Mutex("a")
 					locktest.WantTry(t, m, redlock.ErrNotAcquired)
 					admin := cl.Client(locktest.Unguarded...).Mutex("a") // as in the command
-					if s, err := admin.Inspect(t.Context()); err != nil || s.State != redlock.StateFull || s.Holders[0].Released != rests {
+					if s, err := admin.Inspect(t.Context()); err != nil || s.State != redlock.StateFull ||
+						s.Holders[0].Released != rests {
 						t.Errorf("Inspect = %+v, %v", s, err)
 					}
 					locktest.WantErr(t, admin.ForceRelease(t.Context(), l.Holder()), nil)
@@ -260,7 +263,8 @@ func TestLongLock_OneClientCopiesAllPages(t *testing.T) {
 
 func TestLongLock_SourceLosesDataWhileCopied(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		l, rival := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], redlock.WithTTL(time.Minute+time.Second)), cl.Client()
+		l, rival := cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"],
+			redlock.WithTTL(time.Minute+time.Second)), cl.Client()
 		time.Sleep(time.Second)
 		locktest.RestartEmpty(cl.Nodes[1])
 		rival.Links[0].Inject(locktest.Only(node.ListLong, func(*node.Op) locktest.Fault {
@@ -325,7 +329,8 @@ func TestLongLock_ExclusiveAndLoggedOnce(t *testing.T) {
 			locktest.WantErr(t, lock(t, c.Client), nil)
 			_ = c.Mutex("b", redlock.WithTTL(time.Hour))
 			synctest.Wait()
-			locktest.WantLines(t, log.Since(0), `level=WARN msg="redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice" lasts=5m0s maxTTL=1m0s`)
+			locktest.WantLines(t, log.Since(0),
+				`level=WARN msg="redlock: a lock lasts longer than WithMaxTTL; if a majority of the masters restarts at once, it may be granted twice" lasts=5m0s maxTTL=1m0s`)
 
 			cl.Nodes[0].Wipe()
 			cl.Nodes[1].Stop()

@@ -36,7 +36,8 @@ func TestObserver_LeaseLifecycle(t *testing.T) {
 			"mutex a extended after 10ms: ok, "+(locktest.Validity(5*time.Second)-10*time.Millisecond).String()+" left",
 			"mutex a released after 10ms: ok, held for 3.01s",
 		)
-		if e, ok := rec.Events[0].(redlock.AcquireEvent); !ok || e.Token != l.Token() || len(e.Votes) < 2 || e.Votes[0].Vote != redlock.VoteGranted {
+		if e, ok := rec.Events[0].(redlock.AcquireEvent); !ok || e.Token != l.Token() || len(e.Votes) < 2 ||
+			e.Votes[0].Vote != redlock.VoteGranted {
 			t.Errorf("%+v, want the token %d", rec.Events[0], l.Token())
 		}
 		for i, ctx := range rec.Contexts {
@@ -147,7 +148,8 @@ func TestObserver_RiskThenLoss(t *testing.T) {
 				}
 			case redlock.LossEvent:
 				loss := &redlock.Error{}
-				if !errors.As(e.Err, &loss) || len(loss.Votes) != 3 || !errors.Is(e.Err, redlock.ErrNoQuorum) || i != len(events)-1 {
+				if !errors.As(e.Err, &loss) || len(loss.Votes) != 3 || !errors.Is(e.Err, redlock.ErrNoQuorum) ||
+					i != len(events)-1 {
 					t.Errorf("event %d of %d: %v", i+1, len(events), e.Err)
 				}
 				locktest.WantEvents(t, events[i:], "reader a lost: no quorum+lease lost, held for "+held.String())
@@ -179,7 +181,8 @@ func TestObserver_RepeatedRisk(t *testing.T) {
 			time.Sleep(ttl)
 		}
 		locktest.Release(t, l)
-		locktest.WantEvents(t, locktest.FilterEvents[redlock.RiskEvent](rec.Since(0)), "mutex a at risk: no quorum", "mutex a at risk: no quorum")
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.RiskEvent](rec.Since(0)), "mutex a at risk: no quorum",
+			"mutex a at risk: no quorum")
 	})
 }
 
@@ -210,7 +213,8 @@ func TestObserver_ReleaseFailure(t *testing.T) {
 		}
 		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum)
 		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrReleased)
-		locktest.WantEvents(t, locktest.FilterEvents[redlock.ReleaseEvent](rec.Since(0)), "mutex a released after 100ms: no quorum, held for 0s")
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.ReleaseEvent](rec.Since(0)),
+			"mutex a released after 100ms: no quorum, held for 0s")
 	})
 }
 
@@ -241,11 +245,11 @@ func TestObserver_FlushedByShutdown(t *testing.T) {
 // The program may exit right after Shutdown.
 func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		told := 0
+		observed := 0
 		log := &slowHandler{Handler: slog.DiscardHandler}
 		c := cl.Client(redlock.WithLogger(slog.New(log)), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if _, is := e.(redlock.ReleaseEvent); is {
-				told++
+				observed++
 			}
 		}))
 		lost := locktest.Acquire(t, c.Mutex("lost", redlock.WithMaxHold(time.Second)))
@@ -257,8 +261,8 @@ func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 		defer cancel()
 		locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
-		if told != 1 || log.lines != 1 {
-			t.Errorf("observed %d releases and %d log lines, want 1 and 1", told, log.lines)
+		if observed != 1 || log.lines != 1 {
+			t.Errorf("observed %d releases and %d log lines, want 1 and 1", observed, log.lines)
 		}
 	})
 }
@@ -274,7 +278,8 @@ func TestObserver_NodeFailureAndRecovery(t *testing.T) {
 		time.Sleep(time.Minute)
 		cl.Nodes[1].Start()
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
-		locktest.WantEvents(t, locktest.FilterEvents[redlock.NodeEvent](rec.Since(0)), "node n2 up: false, after 0s and 0 failures", "node n2 up: true, after 1m0s and 5 failures")
+		locktest.WantEvents(t, locktest.FilterEvents[redlock.NodeEvent](rec.Since(0)),
+			"node n2 up: false, after 0s and 0 failures", "node n2 up: true, after 1m0s and 5 failures")
 	})
 }
 
@@ -410,7 +415,8 @@ func TestObserver_PanicIsIsolated(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		var rec locktest.Recorder
 		var log locktest.Log
-		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { panic("oops") }), redlock.WithObserver(rec.Observe))
+		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { panic("oops") }),
+			redlock.WithObserver(rec.Observe))
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		if got := len(rec.Since(0)); got != 2 {
 			t.Errorf("the other observer got %d events, want 2", got)
@@ -425,8 +431,8 @@ func TestObserver_HangIsIsolated(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		var log locktest.Log
 		hang := make(chan struct{})
-		told := 0
-		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { <-hang; told++ }))
+		observed := 0
+		c := cl.Client(log.Option(), redlock.WithObserver(func(context.Context, redlock.Event) { <-hang; observed++ }))
 		invalid := c.Mutex("")
 		_, err := invalid.TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrInvalid)
@@ -439,8 +445,8 @@ func TestObserver_HangIsIsolated(t *testing.T) {
 		locktest.WantElapsed(t, 2*time.Second, func() { locktest.WantErr(t, c.Close(), nil) })
 		close(hang)
 		locktest.Settle()
-		if told != 1<<16+1 {
-			t.Errorf("observed %d events", told)
+		if observed != 1<<16+1 {
+			t.Errorf("observed %d events", observed)
 		}
 	})
 }
@@ -448,15 +454,15 @@ func TestObserver_HangIsIsolated(t *testing.T) {
 // t.Fatal in an observer exits the delivering goroutine.
 func TestObserver_SurvivesGoexit(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		told := 0
+		observed := 0
 		c := cl.Client(redlock.WithObserver(func(context.Context, redlock.Event) {
-			told++
+			observed++
 			runtime.Goexit()
 		}))
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		locktest.WantErr(t, c.Shutdown(context.Background()), nil)
-		if told != 2 {
-			t.Errorf("observed %d events, want 2", told)
+		if observed != 2 {
+			t.Errorf("observed %d events, want 2", observed)
 		}
 	})
 }

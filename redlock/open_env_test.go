@@ -22,25 +22,27 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	c, err := redlock.OpenEnv(log.Option())
 	locktest.WantErr(t, err, nil)
 	defer c.Close()
-	l := locktest.AcquireBackground(t, c.Mutex("a"))
-	lives := func(key string) time.Duration { // on the first master, which may lag behind the quorum
-		redistest.Eventually(t, "the master stores key "+key, func() bool { return servers[0].DB.Exists(t.Context(), key).Val() == 1 })
+	l := locktest.Acquire(t, c.Mutex("a"))
+	keyTTL := func(key string) time.Duration { // on the first master, which may lag behind the quorum
+		redistest.Eventually(t, "the master stores key "+key, func() bool {
+			return servers[0].DB.Exists(t.Context(), key).Val() == 1
+		})
 		return servers[0].DB.PTTL(t.Context(), key).Val()
 	}
-	if ttl := lives("jobs:a"); ttl > 30*time.Second {
+	if ttl := keyTTL("jobs:a"); ttl > 30*time.Second {
 		t.Errorf("the key jobs:a has a TTL of %v", ttl)
 	}
 	locktest.WantErr(t, l.Extend(t.Context(), 51*time.Second), nil)
 	redistest.Eventually(t, "the long-lock warning is logged", func() bool {
 		return strings.Contains(log.String(), "lasts=51s maxTTL=50s")
 	})
-	locktest.ReleaseBackground(t, l)
+	locktest.Release(t, l)
 
 	own, err := redlock.OpenEnv(redlock.WithKeyPrefix(""), redlock.WithTTL(40*time.Second))
 	locktest.WantErr(t, err, nil)
 	defer own.Close()
-	defer locktest.ReleaseBackground(t, locktest.AcquireBackground(t, own.Mutex("b")))
-	if ttl := lives("b"); ttl > 40*time.Second {
+	defer locktest.Release(t, locktest.Acquire(t, own.Mutex("b")))
+	if ttl := keyTTL("b"); ttl > 40*time.Second {
 		t.Errorf("the key b has a TTL of %v", ttl)
 	}
 
@@ -48,14 +50,16 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	usual, err := redlock.OpenEnv()
 	locktest.WantErr(t, err, nil)
 	defer usual.Close()
-	defer locktest.ReleaseBackground(t, locktest.AcquireBackground(t, usual.Mutex("c")))
-	lives("lock:c")
+	defer locktest.Release(t, locktest.Acquire(t, usual.Mutex("c")))
+	keyTTL("lock:c")
 }
 
 // After a certificate rotation, the next connection presents the new certificate.
 func TestOpenEnv_ReloadsCertificate(t *testing.T) {
 	server, addr, cert, key := redistest.StartTLS(t)
-	for name, value := range map[string]string{"NODES": "rediss://" + addr, "TLS_CA": cert, "TLS_CERT": cert + ".own", "TLS_KEY": key + ".own"} {
+	for name, value := range map[string]string{
+		"NODES": "rediss://" + addr, "TLS_CA": cert, "TLS_CERT": cert + ".own", "TLS_KEY": key + ".own",
+	} {
 		t.Setenv("REDLOCK_"+name, value)
 	}
 	install := func(cert2, key2 string) {
@@ -76,7 +80,9 @@ func TestOpenEnv_ReloadsCertificate(t *testing.T) {
 }
 
 func TestOpenEnv_InvalidValues(t *testing.T) {
-	for name, value := range map[string]string{"REDLOCK_NODES": " ,", "REDLOCK_TTL": "30", "REDLOCK_MAX_TTL": "soon", "REDLOCK_NODE_TIMEOUT": "1m"} {
+	for name, value := range map[string]string{
+		"REDLOCK_NODES": " ,", "REDLOCK_TTL": "30", "REDLOCK_MAX_TTL": "soon", "REDLOCK_NODE_TIMEOUT": "1m",
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("REDLOCK_NODES", "redis://a,redis://b,redis://c")
 			t.Setenv(name, value)

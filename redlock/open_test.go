@@ -45,7 +45,7 @@ func TestOpen_ClusterURLReachesAllShards(t *testing.T) {
 	shards, _ := redistest.StartCluster(t, 2)
 	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr})
 	for _, name := range []string{"{a}", "{b}"} {
-		locktest.AcquireBackground(t, c.Mutex(name, redlock.WithTTL(time.Minute)))
+		locktest.Acquire(t, c.Mutex(name, redlock.WithTTL(time.Minute)))
 	}
 	for _, s := range shards {
 		if keys := s.Keys("lock:*"); len(keys) != 1 {
@@ -90,26 +90,27 @@ func TestOpen_DocumentedACLSuffices(t *testing.T) {
 	defer eye.Close()
 	var log locktest.Log
 	c := locktest.OpenURLs(t, urls, redlock.WithTTL(time.Minute), log.Option())
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.RWMutex("{r}").Reader()))
+	locktest.Release(t, locktest.Acquire(t, c.RWMutex("{r}").Reader()))
 	for _, l := range []redlock.Locker{
 		c.Mutex("a"), c.Mutex("{b}:1", redlock.WithFair(true)), c.Mutex("m", redlock.WithMinHold(10*time.Millisecond)),
 		c.Group([]string{"{c}1", "{c}2"}), c.Semaphore("{d}", 1), c.RWMutex("{e}f").Writer(),
 	} {
-		lease := locktest.AcquireBackground(t, l)
+		lease := locktest.Acquire(t, l)
 		locktest.WantErr(t, lease.Extend(t.Context(), time.Minute), nil)
 		locktest.WantErr(t, lease.Verify(t.Context()), nil)
 		if of, is := l.(inspector); is {
 			inspect(t, of)
 		}
 		next := make(chan *redlock.Lease)
-		go func() { next <- locktest.AcquireBackground(t, l) }()
+		go func() { next <- locktest.Acquire(t, l) }()
 		redistest.Eventually(t, "it waits", func() bool { return len(eye.Keys(t.Context(), "*:line*").Val()) > 0 })
-		locktest.ReleaseBackground(t, lease)
-		locktest.ReleaseBackground(t, <-next)
+		locktest.Release(t, lease)
+		locktest.Release(t, <-next)
 	}
 	masters, err := c.Health(t.Context())
 	locktest.WantErr(t, err, nil)
-	if h := masters[0]; h.Role != "master" || h.Mode != "standalone" || h.Version == "" || h.Eviction != "noeviction" || h.AppendOnly || len(h.ID) != 40 || h.Latency <= 0 {
+	if h := masters[0]; h.Role != "master" || h.Mode != "standalone" || h.Version == "" ||
+		h.Eviction != "noeviction" || h.AppendOnly || len(h.ID) != 40 || h.Latency <= 0 {
 		t.Errorf("%+v", h)
 	}
 	locktest.WantErr(t, c.Close(), nil)
@@ -156,14 +157,16 @@ func TestOpen_ExplainsWrongPort(t *testing.T) {
 	locktest.WantErr(t, err, nil)
 	t.Cleanup(func() { _ = errors.Join(byUser.Close(), user.Close()) })
 	for want, c := range map[string]*redlock.Client{
-		"speaks no TLS":              locktest.OpenURLs(t, []string{"rediss://" + plain.Addr}),
-		"no TLS, use redis://":       byUser,
-		"wants TLS, use rediss://":   locktest.OpenURLs(t, []string{"redis://" + secure}),
-		"port of a Sentinel":         locktest.OpenURLs(t, []string{"redis://" + sentinel}),
-		"max number of clients":      locktest.OpenURLs(t, []string{"redis://" + full.Addr}),
-		"raise maxclients":           locktest.OpenURLs(t, []string{"redis://u:p@" + full.Addr + "/1"}),
-		"maxclients is reached,":     locktest.OpenURLs(t, []string{"rediss://" + fullToo}),
-		"running in protected mode.": locktest.OpenURLs(t, []string{"redis://" + startClosingServer(t, "-DENIED Redis is running in protected mode.\r\n")}),
+		"speaks no TLS":            locktest.OpenURLs(t, []string{"rediss://" + plain.Addr}),
+		"no TLS, use redis://":     byUser,
+		"wants TLS, use rediss://": locktest.OpenURLs(t, []string{"redis://" + secure}),
+		"port of a Sentinel":       locktest.OpenURLs(t, []string{"redis://" + sentinel}),
+		"max number of clients":    locktest.OpenURLs(t, []string{"redis://" + full.Addr}),
+		"raise maxclients":         locktest.OpenURLs(t, []string{"redis://u:p@" + full.Addr + "/1"}),
+		"maxclients is reached,":   locktest.OpenURLs(t, []string{"rediss://" + fullToo}),
+		"running in protected mode.": locktest.OpenURLs(t, []string{
+			"redis://" + startClosingServer(t, "-DENIED Redis is running in protected mode.\r\n"),
+		}),
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
@@ -182,7 +185,11 @@ func TestNew_SentinelClientIsOneNode(t *testing.T) {
 	sentinel, _ := redistest.StartSentinel(t, servers[2])
 	failover := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m0", SentinelAddrs: []string{sentinel}})
 	defer failover.Close()
-	plain := []*redis.Client{redis.NewClient(&redis.Options{Addr: servers[0].Addr}), redis.NewClient(&redis.Options{Addr: servers[1].Addr}), failover}
+	plain := []*redis.Client{
+		redis.NewClient(&redis.Options{Addr: servers[0].Addr}),
+		redis.NewClient(&redis.Options{Addr: servers[1].Addr}),
+		failover,
+	}
 	defer plain[0].Close()
 	defer plain[1].Close()
 	c, err := redlock.New(plain)
@@ -199,8 +206,8 @@ func TestNew_SentinelClientIsOneNode(t *testing.T) {
 		record = servers[0].DB.Get(t.Context(), node.RecordKey("lock")).Val()
 		return strings.Contains(record, " ")
 	})
-	if silent, _ := strconv.Atoi(record[strings.LastIndex(record, " ")+1:]); silent <= 60_000 {
-		t.Errorf("quarantined for %d ms, but a demoted master may grant for up to a minute", silent)
+	if millis, _ := strconv.Atoi(record[strings.LastIndex(record, " ")+1:]); millis <= 60_000 {
+		t.Errorf("quarantined for %d ms, but a demoted master may grant for up to a minute", millis)
 	}
 }
 
@@ -222,7 +229,7 @@ func TestNew_ClusterClientIsOneNode(t *testing.T) {
 		if err := l.Extend(t.Context(), 20*time.Second); err != nil {
 			t.Errorf("%q: %v", name, err)
 		}
-		locktest.ReleaseBackground(t, l)
+		locktest.Release(t, l)
 	}
 	if err := c.Close(); err != nil {
 		t.Error(err)
@@ -237,17 +244,21 @@ func TestNew_DocumentedClusterACLSuffices(t *testing.T) {
 	t.Parallel()
 	servers, eye := redistest.StartCluster(t, 2)
 	addACLUser(t, servers, true)
-	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{servers[0].Addr}, Username: "locker", Password: "p"})
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{servers[0].Addr}, Username: "locker", Password: "p",
+	})
 	defer cluster.Close()
 	c, err := redlock.New([]redis.UniversalClient{cluster}, locktest.WithRedisTimeout)
 	locktest.WantErr(t, err, nil)
 	defer c.Close()
-	l := locktest.AcquireBackground(t, c.Mutex("a", redlock.WithTTL(time.Minute))) // on the first server
+	l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute))) // on the first server
 
 	slot, from, to := eye.ClusterKeySlot(t.Context(), "lock:a").Val(), servers[0].DB, servers[1]
 	host, port, _ := net.SplitHostPort(to.Addr)
-	locktest.WantErr(t, to.DB.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "IMPORTING", from.ClusterMyID(t.Context()).Val()).Err(), nil)
-	locktest.WantErr(t, from.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "MIGRATING", to.DB.ClusterMyID(t.Context()).Val()).Err(), nil)
+	locktest.WantErr(t, to.DB.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "IMPORTING",
+		from.ClusterMyID(t.Context()).Val()).Err(), nil)
+	locktest.WantErr(t, from.Do(t.Context(), "CLUSTER", "SETSLOT", slot, "MIGRATING",
+		to.DB.ClusterMyID(t.Context()).Val()).Err(), nil)
 	move := []any{"MIGRATE", host, port, "", 0, 10_000, "KEYS"}
 	for _, key := range from.ClusterGetKeysInSlot(t.Context(), int(slot), 10).Val() {
 		move = append(move, key)
@@ -340,7 +351,18 @@ func TestOpen_WarnsOnceOfEvenNodeCount(t *testing.T) {
 
 // FuzzOpen checks that any URL yields a client or a clear error, without panicking or exposing a password.
 func FuzzOpen(f *testing.F) {
-	for _, s := range []string{"redis://h", "rediss://u:p@h:1/2", "unix:///s?db=1", "redis://:@", "://", "redis://[::1]:1", "redis://h?x=y", "h:1", "redis+cluster://:p@h", "redis+sentinel://:p@h:1?master_name=m"} {
+	for _, s := range []string{
+		"redis://h",
+		"rediss://u:p@h:1/2",
+		"unix:///s?db=1",
+		"redis://:@",
+		"://",
+		"redis://[::1]:1",
+		"redis://h?x=y",
+		"h:1",
+		"redis+cluster://:p@h",
+		"redis+sentinel://:p@h:1?master_name=m",
+	} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, url string) {
@@ -363,7 +385,7 @@ func TestOpen_AliasedServerVotesOnce(t *testing.T) {
 	_, port, _ := net.SplitHostPort(servers[0].Addr)
 	urls := []string{"redis://" + servers[0].Addr, "redis://localhost:" + port, "redis://" + servers[1].Addr}
 	c := locktest.OpenURLs(t, urls, redlock.WithRestartGuard(false))
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("x")))
+	locktest.Release(t, locktest.Acquire(t, c.Mutex("x")))
 
 	servers[1].Kill()
 	redistest.Eventually(t, "the quorum is lost", func() bool { // the killed server's last reply may be in flight

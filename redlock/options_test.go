@@ -21,7 +21,8 @@ func TestNames_DoNotCollide(t *testing.T) {
 		"a", "A", "a ", " a", "a,b", "a:b", "x:fence", "x:redlock:fence", "x", "x}", "{x", "{x}", "{x}y", "y{x}", "{}", "{}x", "}{", "{{x}}",
 		"{lock:x}", "{lock:x}:redlock:fence", "lock:x", ":redlock:fence", "{x}:redlock:fence", "x:redlock:gone:y", ":", "*", "?[a]", "\\",
 		"naïve", "nai\u0308ve", "ключ", "鍵", "🔒", "\x00", "a\x00b", "\n", "\r\n", "\xff\xfe", "\xed\xa0\x80", "%s%d",
-		strings.Repeat("n", redlock.MaxNameLen), strings.Repeat("é", redlock.MaxNameLen/2), strings.Repeat("{", redlock.MaxNameLen),
+		strings.Repeat("n", redlock.MaxNameLen), strings.Repeat("é", redlock.MaxNameLen/2), strings.Repeat("{",
+			redlock.MaxNameLen),
 	}
 	for _, prefix := range []string{"lock", "p{q}", "a:b", "é"} {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -58,7 +59,7 @@ func TestNames_DoNotCollide(t *testing.T) {
 }
 
 func TestNames_ValidatedBeforeSend(t *testing.T) {
-	tests := []struct{ prefix, name, says string }{
+	tests := []struct{ prefix, name, substrings string }{
 		{"lock", "", "empty"},
 		{"lock", strings.Repeat("n", redlock.MaxNameLen+1), "512"},
 		{"", "", "empty"},
@@ -73,8 +74,8 @@ func TestNames_ValidatedBeforeSend(t *testing.T) {
 			for _, err := range []error{err, err2} {
 				locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 				locktest.WantErr(t, err, redlock.ErrInvalidName)
-				if !strings.Contains(err.Error(), test.says) {
-					t.Errorf("%v does not contain %q", err, test.says)
+				if !strings.Contains(err.Error(), test.substrings) {
+					t.Errorf("%v does not contain %q", err, test.substrings)
 				}
 				if len(err.Error()) > 1000 {
 					t.Errorf("an error of %d bytes", len(err.Error()))
@@ -91,7 +92,7 @@ func TestOptions_InvalidDefaults(t *testing.T) {
 	for _, test := range badOptions {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, redlock.WithNodeTimeout(locktest.NodeTimeout), test.opt)
-			wantInvalid(t, err, test.says)
+			wantInvalid(t, err, test.substrings)
 		})
 	}
 }
@@ -103,12 +104,12 @@ func TestOptions_InvalidForLock(t *testing.T) {
 				c := cl.Client()
 				m := c.Mutex("a", test.opt)
 				_, err := m.Acquire(t.Context())
-				wantInvalid(t, err, test.says)
+				wantInvalid(t, err, test.substrings)
 				_, err = m.TryAcquire(t.Context())
-				wantInvalid(t, err, test.says)
-				wantInvalid(t, redlock.Do(t.Context(), m, locktest.Noop), test.says)
+				wantInvalid(t, err, test.substrings)
+				wantInvalid(t, redlock.Do(t.Context(), m, locktest.Noop), test.substrings)
 				ran, err := redlock.TryDo(t.Context(), m, locktest.Noop)
-				wantInvalid(t, err, test.says)
+				wantInvalid(t, err, test.substrings)
 				if n := c.Links[0].Calls(); ran || n != 0 {
 					t.Errorf("ran: %v, calls: %d", ran, n)
 				}
@@ -119,9 +120,9 @@ func TestOptions_InvalidForLock(t *testing.T) {
 
 func TestOptions_InvalidForClient(t *testing.T) {
 	tests := []struct {
-		name string
-		opts []redlock.ClientOption
-		says []string
+		name       string
+		opts       []redlock.ClientOption
+		substrings []string
 	}{
 		{"negative drift", []redlock.ClientOption{redlock.WithDriftFactor(-0.1)}, []string{"-0.1"}},
 		{"drift factor 0.5", []redlock.ClientOption{redlock.WithDriftFactor(0.5)}, []string{"0.5"}},
@@ -138,7 +139,7 @@ func TestOptions_InvalidForClient(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := bridge.Redlock.New(threeNodes(), drift.Plain{}, test.opts...)
-			wantInvalid(t, err, test.says)
+			wantInvalid(t, err, test.substrings)
 		})
 	}
 }
@@ -170,7 +171,8 @@ func TestOptions_NilDoesNotPanic(t *testing.T) {
 func TestOptions_ScopedToLock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithTTL(2 * time.Second))
-		locktest.WantHeld(t, locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(true))), locktest.Validity(time.Minute))
+		locktest.WantHeld(t, locktest.Acquire(t,
+			c.Mutex("a", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(true))), locktest.Validity(time.Minute))
 		l := locktest.Acquire(t, c.Mutex("b"))
 		locktest.WantHeld(t, l, locktest.Validity(2*time.Second))
 		if l.AutoExtending() {
@@ -182,9 +184,11 @@ func TestOptions_ScopedToLock(t *testing.T) {
 // Zero may come from an unset configuration field, or reset a client default for one lock.
 func TestOptions_ZeroMeansDefault(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client(redlock.WithDriftFactor(0), redlock.WithNodeTimeout(0), redlock.WithMaxTTL(0), redlock.WithTTL(5*time.Second),
+		c := cl.Client(redlock.WithDriftFactor(0), redlock.WithNodeTimeout(0), redlock.WithMaxTTL(0),
+			redlock.WithTTL(5*time.Second),
 			redlock.WithMinHold(10*time.Second), redlock.WithMaxHold(20*time.Second), redlock.WithWait(time.Second), redlock.WithExtendInterval(time.Second))
-		m := c.Mutex("a", redlock.WithTTL(0), redlock.WithMinHold(0), redlock.WithMaxHold(0), redlock.WithWait(0), redlock.WithExtendInterval(0))
+		m := c.Mutex("a", redlock.WithTTL(0), redlock.WithMinHold(0), redlock.WithMaxHold(0), redlock.WithWait(0),
+			redlock.WithExtendInterval(0))
 		l := locktest.Acquire(t, m)
 		locktest.WantHeld(t, l, locktest.Validity(ttl))
 		locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
@@ -252,7 +256,8 @@ func TestOptions_RejectsExcessiveDurations(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(redlock.MaxDuration), redlock.WithFenceIdleTTL(redlock.MaxDuration)))
+		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(redlock.MaxDuration),
+			redlock.WithFenceIdleTTL(redlock.MaxDuration)))
 		locktest.WantErr(t, l.Extend(t.Context(), endless), redlock.ErrInvalid)
 		locktest.WantErr(t, l.Extend(t.Context(), redlock.MaxDuration), nil)
 		locktest.Release(t, l)
@@ -282,9 +287,9 @@ func TestOptions_PrefixesIsolateLocks(t *testing.T) {
 
 // badOptions are invalid both as client defaults and for one lock. The error must name the values.
 var badOptions = []struct {
-	name string
-	opt  redlock.Option
-	says []string
+	name       string
+	opt        redlock.Option
+	substrings []string
 }{
 	{"negative TTL", redlock.WithTTL(-time.Second), []string{"-1s"}},
 	{"bare number as TTL", redlock.WithTTL(30), []string{"30ns", "10ms"}},
@@ -295,7 +300,11 @@ var badOptions = []struct {
 	{"bare number as extend interval", redlock.WithExtendInterval(30), []string{"30ns"}},
 	{"extend interval equal to the TTL", redlock.WithExtendInterval(ttl), []string{"10s"}},
 	{"extend interval above the TTL", redlock.WithExtendInterval(ttl + time.Second), []string{"11s", "10s"}},
-	{"extend interval without room for the node timeout", redlock.WithExtendInterval(locktest.Validity(ttl) - locktest.NodeTimeout + 1), []string{"100ms", "10s"}},
+	{
+		"extend interval without room for the node timeout",
+		redlock.WithExtendInterval(locktest.Validity(ttl) - locktest.NodeTimeout + 1),
+		[]string{"100ms", "10s"},
+	},
 	{"huge extend interval", redlock.WithExtendInterval(forever), []string{"10s"}},
 	{"negative max hold", redlock.WithMaxHold(-time.Second), []string{"-1s"}},
 	{"bare number as max hold", redlock.WithMaxHold(30), []string{"30ns"}},
@@ -305,20 +314,28 @@ var badOptions = []struct {
 	{"negative delay", redlock.WithRetry(redlock.RetryPolicy{Delay: -time.Second}), []string{"-1s"}},
 	{"bare number as delay", redlock.WithRetry(redlock.RetryPolicy{Delay: 30}), []string{"30ns"}},
 	{"negative jitter", redlock.WithRetry(redlock.RetryPolicy{Jitter: -time.Second}), []string{"-1s"}},
-	{"jitter above the delay", redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second, Jitter: 2 * time.Second}), []string{"1s", "2s"}},
+	{
+		"jitter above the delay",
+		redlock.WithRetry(redlock.RetryPolicy{Delay: time.Second, Jitter: 2 * time.Second}),
+		[]string{"1s", "2s"},
+	},
 	{"negative multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: -1}), []string{"-1"}},
 	{"NaN multiplier", redlock.WithRetry(redlock.RetryPolicy{Multiplier: math.NaN()}), []string{"NaN"}},
 	{"negative max delay", redlock.WithRetry(redlock.RetryPolicy{MaxDelay: -time.Second}), []string{"-1s"}},
 }
 
 func threeNodes() []node.Node {
-	return []node.Node{memnode.New("n1", locktest.NodeTimeout), memnode.New("n2", locktest.NodeTimeout), memnode.New("n3", locktest.NodeTimeout)}
+	return []node.Node{
+		memnode.New("n1", locktest.NodeTimeout),
+		memnode.New("n2", locktest.NodeTimeout),
+		memnode.New("n3", locktest.NodeTimeout),
+	}
 }
 
-func wantInvalid(t *testing.T, err error, says []string) {
+func wantInvalid(t *testing.T, err error, substrings []string) {
 	t.Helper()
 	locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-	for _, s := range says {
+	for _, s := range substrings {
 		if !strings.Contains(err.Error(), s) {
 			t.Errorf("%v does not contain %s", err, s)
 		}

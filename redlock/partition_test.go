@@ -17,8 +17,8 @@ import (
 // One client reaches only one of three nodes.
 func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for _, sees := range []int{1, 0} {
-		t.Run(fmt.Sprint("sees ", sees), func(t *testing.T) {
+	for _, reachable := range []int{1, 0} {
+		t.Run(fmt.Sprint("reaches ", reachable), func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
 				bad := cl.Client()
@@ -31,7 +31,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 					}
 				})
 				time.Sleep(100 * ms)
-				for _, link := range bad.Links[sees:] {
+				for _, link := range bad.Links[reachable:] {
 					link.Inject(locktest.Disconnect)
 				}
 				time.Sleep(4 * time.Second) // its heartbeats have failed for a TTL
@@ -65,12 +65,21 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 // I6: a faulty minority slows no handoff, during or after the fault.
 func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 	t.Parallel()
-	troubles := map[string]struct {
+	faults := map[string]struct {
 		start, end func(cl *locktest.Cluster, i int, all []*locktest.Client)
 	}{
-		"stopped": {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Stop() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Start() }},
-		"frozen":  {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Freeze() }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Thaw() }},
-		"slow":    {func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(3 * locktest.NodeTimeout) }, func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(0) }},
+		"stopped": {
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Stop() },
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Start() },
+		},
+		"frozen": {
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Freeze() },
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Thaw() },
+		},
+		"slow": {
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(3 * locktest.NodeTimeout) },
+			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(0) },
+		},
 		"replies dropped": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
 			injectThenDisconnect(all, i, locktest.Fault{DropReply: true})
 		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
@@ -78,7 +87,7 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 			injectThenDisconnect(all, i, locktest.Fault{Late: time.Second})
 		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
 	}
-	for name, trouble := range troubles {
+	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				cl.Options = locktest.Unguarded
@@ -109,10 +118,10 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 					}
 				}
 				race("before", 2*ms)
-				for i := range cl.Majority() {
-					trouble.start(cl, i, clients)
+				for i := range locktest.Cases(cl.Majority()...) {
+					fault.start(cl, i, clients)
 					race("during", 20*ms)
-					trouble.end(cl, i, clients)
+					fault.end(cl, i, clients)
 					race("after", 10*ms)
 					time.Sleep(5 * time.Second) // let delayed calls arrive and their keys expire before the next fault
 				}
@@ -127,24 +136,24 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for name, bad := range map[string]struct {
-		hears int
-		fault locktest.Fault
+		healthyLinks int
+		fault        locktest.Fault
 	}{
-		"hears one":         {1, locktest.Fault{DropReply: true}},
-		"hears none":        {0, locktest.Fault{DropReply: true}},
+		"replies from one":  {1, locktest.Fault{DropReply: true}},
+		"no replies":        {0, locktest.Fault{DropReply: true}},
 		"slow links to two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
 		"slow links to all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-				deaf := cl.Client()
-				for _, link := range deaf.Links[bad.hears:] {
+				lossy := cl.Client()
+				for _, link := range lossy.Links[bad.healthyLinks:] {
 					link.Inject(func(*node.Op) locktest.Fault { return bad.fault })
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg, others sync.WaitGroup
 				wg.Go(func() {
-					if l, err := newLock(deaf.Client).Acquire(ctx); err == nil {
+					if l, err := newLock(lossy.Client).Acquire(ctx); err == nil {
 						_ = l.Release(t.Context())
 						t.Error("a client without a quorum got the lock")
 					}
@@ -166,8 +175,8 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 				if d > 4*time.Second {
 					t.Errorf("the holds of 10 ms by the other clients took %v", d)
 				}
-				if most := int(d/(200*ms)) + 3; len(deaf.Sent(node.Acquire)) > most {
-					t.Errorf("%d attempts in %v, want at most %d with a 200 ms backoff", len(deaf.Sent(node.Acquire)), d, most)
+				if most := int(d/(200*ms)) + 3; len(lossy.Sent(node.Acquire)) > most {
+					t.Errorf("%d attempts in %v, want at most %d with a 200 ms backoff", len(lossy.Sent(node.Acquire)), d, most)
 				}
 				if g := chk.MaxGap(10 * ms); g > 3500*ms {
 					t.Errorf("free for %v with waiters", g)
@@ -181,7 +190,9 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 	t.Parallel()
 	for _, n := range locktest.Cases(3, 5) {
-		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
+		for name, f := range map[string]locktest.Injector{
+			"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply,
+		} {
 			for _, kind := range locktest.Cases(locktest.FairKinds...) {
 				t.Run(fmt.Sprint(n, name, kind), func(t *testing.T) {
 					t.Parallel()
@@ -205,7 +216,8 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 						if d := time.Since(start); d > 16*150*ms+15*locktest.NodeTimeout {
 							t.Errorf("16 holds of 20 ms took %v", d)
 						}
-						if g := chk.MaxGap(20 * ms); g > 15*locktest.NodeTimeout { // with lost replies, an attempt takes the node timeout
+						// with lost replies, an attempt takes the node timeout
+						if g := chk.MaxGap(20 * ms); g > 15*locktest.NodeTimeout {
 							t.Errorf("free for %v with waiters", g)
 						}
 					})
@@ -219,7 +231,9 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 	t.Parallel()
 	for _, n := range locktest.Cases(3, 5) {
-		for name, f := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply} {
+		for name, f := range map[string]locktest.Injector{
+			"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply,
+		} {
 			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
 				t.Parallel()
 				seed := rand.Uint64()
@@ -239,7 +253,8 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 								if i%4 == 0 {
 									rw.Use(t.Context(), c.RWMutex("r").Writer(), i, 0, time.Duration(rnd.IntN(20))*ms)
 								} else {
-									rw.Use(t.Context(), c.RWMutex("r").Reader(), i, locktest.Reader, time.Duration(rnd.IntN(20))*ms)
+									rw.Use(t.Context(), c.RWMutex("r").Reader(), i, locktest.Reader,
+										time.Duration(rnd.IntN(20))*ms)
 								}
 							}
 						})
@@ -248,7 +263,8 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 					if d := time.Since(start); d > 30*time.Second {
 						t.Errorf("seed %d: took %v", seed, d)
 					}
-					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout { // with lost replies, an attempt takes the node timeout
+					// with lost replies, an attempt takes the node timeout
+					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout {
 						t.Errorf("seed %d: semaphore idle for %v, read-write lock idle for %v", seed, sem.MaxIdle, rw.MaxIdle)
 					}
 				})
@@ -259,7 +275,9 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 
 // Keys that a reader or a crashed writer left on a minority block no writer.
 func TestPartition_MinorityLeftoversDoNotStarve(t *testing.T) {
-	for what, lock := range map[string]func(rw *redlock.RWMutex) redlock.Locker{"reader": (*redlock.RWMutex).Reader, "writer": (*redlock.RWMutex).Writer} {
+	for what, lock := range map[string]func(rw *redlock.RWMutex) redlock.Locker{
+		"reader": (*redlock.RWMutex).Reader, "writer": (*redlock.RWMutex).Writer,
+	} {
 		for _, n := range []int{3, 5} {
 			t.Run(fmt.Sprint(what, n), func(t *testing.T) {
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {

@@ -45,7 +45,9 @@ func TestRandomFaults_AllPrimitives(t *testing.T) {
 						wg.Go(func() {
 							c.work(ctx, func() (redlock.Locker, trackedLease) {
 								ttl := []time.Duration{500 * time.Millisecond, time.Second, longestTTL}[rnd.IntN(3)]
-								return h.newLock(p.Client, rnd, []redlock.Option{redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0)})
+								return h.newLock(p.Client, rnd, []redlock.Option{
+									redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0),
+								})
 							}, rnd)
 						})
 					}
@@ -151,7 +153,8 @@ func (c *invariantChecker) dump() string {
 	}
 	var b strings.Builder
 	for l, u := range c.live {
-		fmt.Fprintf(&b, "\nlease %s of %v, reads %v, token %d, valid for %v", l.Holder(), u.names, u.reads, l.Token(), l.Validity())
+		fmt.Fprintf(&b, "\nlease %s of %v, reads %v, token %d, valid for %v", l.Holder(), u.names, u.reads, l.Token(),
+			l.Validity())
 	}
 	return b.String() + c.dumpMasters()
 }
@@ -331,16 +334,18 @@ func contend(t *testing.T, p primitive, d time.Duration, n int) {
 		rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 		handle := func() (redlock.Locker, trackedLease) {
 			ttl := []time.Duration{500 * time.Millisecond, time.Second}[rnd.IntN(2)]
-			return p.newLock(clients[i%n], rnd, []redlock.Option{redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0)})
+			return p.newLock(clients[i%n], rnd, []redlock.Option{
+				redlock.WithTTL(ttl), redlock.WithAutoExtend(rnd.IntN(2) == 0),
+			})
 		}
 		wg.Go(func() { c.work(ctx, handle, rnd) })
 	}
 	injectServerFaults(ctx, t, locktest.Open(t, servers, opts...), servers, rand.New(rand.NewPCG(seed, 99)))
 	wg.Wait()
 	// This client has no restart guard, so it is safe only after every lease has ended.
-	calm := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(15*time.Second))
+	unguarded := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(15*time.Second))
 	for i := range 2 * n {
-		wg.Go(func() { c.serve(p.newLock(calm, rand.New(rand.NewPCG(seed, uint64(100+i))), nil)) })
+		wg.Go(func() { c.serve(p.newLock(unguarded, rand.New(rand.NewPCG(seed, uint64(100+i))), nil)) })
 	}
 	wg.Wait()
 	t.Logf("%d grants", c.grants)

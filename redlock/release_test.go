@@ -119,7 +119,10 @@ func TestRelease_PreservesNextHolder(t *testing.T) {
 		"taken after the expiry": {func(_ *testing.T, _ *locktest.Cluster, l *redlock.Lease) {
 			time.Sleep(time.Until(l.Until()) + time.Second)
 		}, redlock.ErrLeaseLost},
-		"taken over unnoticed": {func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Nodes, l) }, redlock.ErrReleased},
+		"taken over unnoticed": {
+			func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Nodes, l) },
+			redlock.ErrReleased,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -349,7 +352,8 @@ func TestRelease_BareQuorumToleratesMinorityFailure(t *testing.T) {
 func TestRelease_ToleratesChangingMinority(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
-		c.Links[1].Inject(locktest.Only(node.Acquire, locktest.Reply(node.Failed(errors.New("OOM command not allowed"), false))))
+		c.Links[1].Inject(locktest.Only(node.Acquire,
+			locktest.Reply(node.Failed(errors.New("OOM command not allowed"), false))))
 		l := locktest.Acquire(t, c.Mutex("a"))
 		cl.Nodes[2].Stop()
 		locktest.Release(t, l)
@@ -362,7 +366,8 @@ func TestRelease_RetriesAfterNodeError(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.Client()
-				c.Inject(locktest.Only(node.Release, locktest.Reply(node.Failed(errors.New("NOPERM no right to run scripts"), true))))
+				c.Inject(locktest.Only(node.Release,
+					locktest.Reply(node.Failed(errors.New("NOPERM no right to run scripts"), true))))
 				if kind == "release" {
 					locktest.WantErr(t, locktest.Acquire(t, c.Mutex("a")).Release(t.Context()), redlock.ErrNoQuorum)
 				} else {
@@ -404,7 +409,7 @@ func TestRelease_CancelsLateAcquire(t *testing.T) {
 			locktest.WarmUp(t, c, servers)
 			proxy.Set(locktest.RedisTimeout + time.Second)
 			for i := range 20 {
-				locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex(fmt.Sprint("late", i))))
+				locktest.Release(t, locktest.Acquire(t, c.Mutex(fmt.Sprint("late", i))))
 			}
 			if !staysSlow {
 				proxy.Set(0)()
@@ -419,10 +424,10 @@ func TestRelease_ReachesThawedNode(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
 	locktest.WarmUp(t, c, servers)
-	held := locktest.AcquireBackground(t, c.Mutex("held"))
+	held := locktest.Acquire(t, c.Mutex("held"))
 	servers[1].Freeze()
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("acquired while frozen")))
-	locktest.ReleaseBackground(t, held)
+	locktest.Release(t, locktest.Acquire(t, c.Mutex("acquired while frozen")))
+	locktest.Release(t, held)
 	time.Sleep(locktest.RedisTimeout + time.Second/4) // past the node timeout
 	servers[1].Thaw()
 	locktest.AwaitNoLocks(t, servers)

@@ -131,7 +131,7 @@ func TestAutoExtend_DetectsLossWithinInterval(t *testing.T) {
 		time.Sleep(time.Second)
 		locktest.Wipe(cl.Majority())
 		if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > ttl/3 {
-			t.Errorf("told after %v", d)
+			t.Errorf("loss reported after %v", d)
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		time.Sleep(locktest.NodeTimeout)
@@ -294,7 +294,11 @@ func TestAutoExtend_TinyTTLDoesNotSpin(t *testing.T) {
 			cl.WantFree()
 		})
 	})
-	for name, fail := range map[string]locktest.Injector{"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply, "failing": locktest.Reply(node.Failed(locktest.ErrReplyLost, false))} {
+	for name, fail := range map[string]locktest.Injector{
+		"disconnected":    locktest.Disconnect,
+		"replies dropped": locktest.DropReply,
+		"failing":         locktest.Reply(node.Failed(locktest.ErrReplyLost, false)),
+	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.ShortTTLClient(redlock.WithTTL(redlock.MinDuration), redlock.WithAutoExtend(true))
@@ -398,7 +402,9 @@ func TestAutoExtend_RepairsEveryPrimitive(t *testing.T) {
 					cl.Options = locktest.Unguarded
 					var leases []*redlock.Lease
 					for len(leases) < 3 {
-						leases = append(leases, locktest.Acquire(t, newLock(cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true)).Client)))
+						leases = append(leases,
+							locktest.Acquire(t,
+								newLock(cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true)).Client)))
 						if name != "permits" && name != "readers" {
 							break
 						}

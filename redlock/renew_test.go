@@ -64,7 +64,10 @@ func TestExtend_FailsAfterLeaseEnds(t *testing.T) {
 		end  func(t *testing.T, cl *locktest.Cluster, c *locktest.Client, l *redlock.Lease)
 		want error
 	}{
-		"run out": {func(_ *testing.T, _ *locktest.Cluster, _ *locktest.Client, _ *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
+		"run out": {
+			func(_ *testing.T, _ *locktest.Cluster, _ *locktest.Client, _ *redlock.Lease) { time.Sleep(ttl) },
+			redlock.ErrLeaseLost,
+		},
 		"missing on a majority": {func(t *testing.T, cl *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) {
 			locktest.DeleteLocks(t, cl.Majority(), l)
 		}, redlock.ErrLeaseLost},
@@ -74,8 +77,14 @@ func TestExtend_FailsAfterLeaseEnds(t *testing.T) {
 		"wiped": {func(_ *testing.T, cl *locktest.Cluster, _ *locktest.Client, _ *redlock.Lease) {
 			locktest.Wipe(cl.Majority())
 		}, redlock.ErrLeaseLost},
-		"released": {func(t *testing.T, _ *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) { locktest.Release(t, l) }, redlock.ErrReleased},
-		"closed":   {func(_ *testing.T, _ *locktest.Cluster, c *locktest.Client, _ *redlock.Lease) { _ = c.Close() }, redlock.ErrClosed},
+		"released": {
+			func(t *testing.T, _ *locktest.Cluster, _ *locktest.Client, l *redlock.Lease) { locktest.Release(t, l) },
+			redlock.ErrReleased,
+		},
+		"closed": {
+			func(_ *testing.T, _ *locktest.Cluster, c *locktest.Client, _ *redlock.Lease) { _ = c.Close() },
+			redlock.ErrClosed,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -97,11 +106,11 @@ func TestExtend_PreservesNewHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		locktest.DeleteLocks(t, cl.Nodes, l)
-		thief := locktest.Acquire(t, cl.Client().Mutex("a"))
+		successor := locktest.Acquire(t, cl.Client().Mutex("a"))
 		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), redlock.ErrLeaseLost)
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
 		for _, n := range cl.Nodes {
-			if d := locktest.LockTTL(t, n, "a"); d != ttl || !locktest.HasLock(t, n, "a", thief.Holder()) {
+			if d := locktest.LockTTL(t, n, "a"); d != ttl || !locktest.HasLock(t, n, "a", successor.Holder()) {
 				t.Errorf("%s: the new holder's key was modified, TTL %v", n, d)
 			}
 		}
@@ -166,7 +175,9 @@ func TestExtend_RetriesTransientFailures(t *testing.T) {
 }
 
 func TestExtend_StopsAtLeaseExpiry(t *testing.T) {
-	for name, fail := range map[string]locktest.Injector{"nothing arrives": locktest.Disconnect, "answers are lost": locktest.DropReply} {
+	for name, fail := range map[string]locktest.Injector{
+		"nothing arrives": locktest.Disconnect, "answers are lost": locktest.DropReply,
+	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.Client()
@@ -210,7 +221,9 @@ func TestExtend_HonorsContext(t *testing.T) {
 		c.Inject(locktest.Disconnect)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		locktest.WantElapsed(t, time.Second, func() { locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, redlock.ErrLeaseLost) })
+		locktest.WantElapsed(t, time.Second, func() {
+			locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, redlock.ErrLeaseLost)
+		})
 		locktest.WantHeld(t, l, locktest.Validity(ttl)-time.Second)
 		c.Inject(nil)
 		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
@@ -396,7 +409,7 @@ func TestExtend_ShortAfterUnconfirmedLong(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers, redlock.WithNodeTimeout(50*time.Millisecond))
 	locktest.WarmUp(t, c, servers)
-	l := locktest.AcquireBackground(t, c.Mutex("x", redlock.WithTTL(time.Second)))
+	l := locktest.Acquire(t, c.Mutex("x", redlock.WithTTL(time.Second)))
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
 	for _, s := range servers[:2] {
@@ -429,7 +442,8 @@ func TestExtend_RepairsRestartedNodes(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers)
 	locktest.WarmUp(t, c, servers)
-	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)), servers)
+	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute),
+		redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)), servers)
 	for _, s := range servers {
 		s.Kill()
 		s.Restart()
@@ -439,7 +453,7 @@ func TestExtend_RepairsRestartedNodes(t *testing.T) {
 	if err := l.Verify(context.Background()); err != nil {
 		t.Errorf("after a rolling restart: %v", err)
 	}
-	locktest.ReleaseBackground(t, l)
+	locktest.Release(t, l)
 	locktest.AwaitNoLeaks(t, servers)
 }
 
@@ -448,7 +462,8 @@ func TestExtend_NoRepairAfterMajorityLoss(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers)
 	locktest.WarmUp(t, c, servers)
-	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(false)), servers) // no repair between the two losses
+	// no repair between the two losses
+	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithAutoExtend(false)), servers)
 	servers[0].DB.FlushAll(context.Background())
 	servers[1].DB.FlushAll(context.Background())
 	locktest.WantErr(t, l.Extend(context.Background(), time.Minute), redlock.ErrLeaseLost)

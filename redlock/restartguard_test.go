@@ -25,22 +25,24 @@ import (
 // Two of three nodes grant the lock, and one of them loses it. Without the guard, it would grant the lock again.
 func TestRestartGuard_PreventsDoubleGrant(t *testing.T) {
 	for how, lose := range locktest.DataLosses {
-		for kind, of := range locktest.ConflictingPairs() {
+		for kind, pair := range locktest.ConflictingPairs() {
 			t.Run(how+", "+kind, func(t *testing.T) {
 				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					l := cl.AcquireBareQuorum(of[0])
+					l := cl.AcquireBareQuorum(pair[0])
 					lose(cl.Nodes[1])
 					c := cl.Client()
-					_, err := of[1](c.Client, redlock.WithWait(l.Validity())).Acquire(t.Context())
+					_, err := pair[1](c.Client, redlock.WithWait(l.Validity())).Acquire(t.Context())
 					locktest.WantErr(t, err, redlock.ErrWaitExpired)
-					if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, of[1](c.Client))) }); d > time.Minute {
+					if d := locktest.Elapsed(func() { locktest.Release(t, locktest.Acquire(t, pair[1](c.Client))) }); d > time.Minute {
 						t.Errorf("took %v although every lost lease has expired", d)
 					}
 				})
 				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) { // control: the guard is off
-					l := cl.AcquireBareQuorum(of[0])
+					l := cl.AcquireBareQuorum(pair[0])
 					lose(cl.Nodes[1])
-					locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, of[1](cl.Client(redlock.WithRestartGuard(false)).Client)) })
+					locktest.WantElapsed(t, 0, func() {
+						locktest.Acquire(t, pair[1](cl.Client(redlock.WithRestartGuard(false)).Client))
+					})
 					locktest.WantHeld(t, l, locktest.Validity(ttl))
 				})
 			})
@@ -72,17 +74,22 @@ func TestRestartGuard_Defaults(t *testing.T) {
 }
 
 func TestRestartGuard_InvalidOptions(t *testing.T) {
-	one, three := []node.Node{memnode.New("n", locktest.NodeTimeout)}, []node.Node{memnode.New("a", locktest.NodeTimeout), memnode.New("b", locktest.NodeTimeout), memnode.New("c", locktest.NodeTimeout)}
+	one, three := []node.Node{memnode.New("n", locktest.NodeTimeout)}, []node.Node{
+		memnode.New("a", locktest.NodeTimeout),
+		memnode.New("b", locktest.NodeTimeout),
+		memnode.New("c", locktest.NodeTimeout),
+	}
 	for _, test := range []struct {
-		nodes []node.Node
-		opt   redlock.ClientOption
-		says  string
+		nodes      []node.Node
+		opt        redlock.ClientOption
+		substrings string
 	}{
 		{one, redlock.WithRestartGuard(true), "needs more than one master"},
 		{three, redlock.WithMaxTTL(5), "WithMaxTTL(5ns)"},
 	} {
-		if _, err := bridge.Redlock.New(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
-			t.Errorf("%v, want %q", err, test.says)
+		if _, err := bridge.Redlock.New(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) ||
+			!strings.Contains(err.Error(), test.substrings) {
+			t.Errorf("%v, want %q", err, test.substrings)
 		}
 	}
 }
@@ -94,7 +101,7 @@ func TestRestartGuard_EndpointThatChecksSlots(t *testing.T) {
 
 	t.Run("stays on with a hash tag in the prefix", func(t *testing.T) {
 		c := locktest.Open(t, servers, redlock.WithKeyPrefix("{app}"))
-		locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("a")))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 		endpoint[0].DB.Del(t.Context(), node.RecordKey("{app}"))
 		if masters, _ := c.Health(t.Context()); masters[2].Slotted || masters[2].Silent == 0 {
 			t.Errorf("got %+v, want a quarantine", masters[2])
@@ -112,9 +119,9 @@ func TestRestartGuard_EndpointThatChecksSlots(t *testing.T) {
 			c.Mutex("a"), c.Mutex("long", redlock.WithTTL(time.Hour)), c.Semaphore("b", 2), c.RWMutex("c").Writer(),
 			c.Group([]string{"{d}1", "{d}2"}),
 		} {
-			lease := locktest.AcquireBackground(t, l)
+			lease := locktest.Acquire(t, l)
 			locktest.WantErr(t, lease.Extend(t.Context(), time.Minute), nil)
-			locktest.ReleaseBackground(t, lease)
+			locktest.Release(t, lease)
 		}
 		awaitLogLine(t, &log, "restart guard is off, because a master is or may be a cluster")
 		servers[1].DB.FlushAll(t.Context())
@@ -132,13 +139,13 @@ func TestRestartGuard_LogsWhyServerIsUnidentified(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	var log locktest.Log
 	c := newWrapped(t, servers, func(c net.Conn) net.Conn { return anonymousConn{c} }, log.Option())
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, c.Mutex("a")))
+	locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
 	awaitLogLine(t, &log, "does not report a run_id")
 
 	for _, s := range servers {
 		s.ACL(t, "default -info")
 	}
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, locktest.Open(t, servers, log.Option()).Mutex("b")))
+	locktest.Release(t, locktest.Acquire(t, locktest.Open(t, servers, log.Option()).Mutex("b")))
 	awaitLogLine(t, &log, "no right to use INFO")
 }
 
@@ -167,7 +174,8 @@ func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 					}
 					clients = append(clients, redis.NewClient(opt))
 				}
-				c, err := redlock.New(clients, redlock.WithRestartGuard(guarded), redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(min(locktest.RedisTimeout, ttl/2)))
+				c, err := redlock.New(clients, redlock.WithRestartGuard(guarded), redlock.WithTTL(ttl),
+					redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(min(locktest.RedisTimeout, ttl/2)))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -181,7 +189,7 @@ func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 			}
 			c, rival := open(), open()
 			locktest.WarmUp(t, c, masters)
-			_ = locktest.AcquireBackground(t, rival.Mutex("warm")).Release(t.Context())
+			_ = locktest.Acquire(t, rival.Mutex("warm")).Release(t.Context())
 			host, port, _ := net.SplitHostPort(masters[1].Addr)
 			replica.DB.ReplicaOf(t.Context(), host, port)
 			redistest.Eventually(t, "the replica is in sync", func() bool {
@@ -201,7 +209,7 @@ func TestRestartGuard_CoversLaggingPromotedReplica(t *testing.T) {
 			if twice := l.Validity() > 0; twice == guarded {
 				t.Errorf("guard = %v, granted twice = %v", guarded, twice)
 			}
-			_ = locktest.AcquireBackground(t, rival.Mutex("b")).Release(t.Context())
+			_ = locktest.Acquire(t, rival.Mutex("b")).Release(t.Context())
 		})
 	}
 }
@@ -222,9 +230,11 @@ func TestRestartGuard_OffWithoutInfoPermission(t *testing.T) {
 			t.Fatal(err)
 		}
 		locktest.WantErr(t, l.Extend(t.Context(), 20*time.Second), nil)
-		locktest.ReleaseBackground(t, l)
+		locktest.Release(t, l)
 	}
-	redistest.Eventually(t, "the warning is logged", func() bool { return strings.Count(log.String(), "the restart guard is off") == 1 })
+	redistest.Eventually(t, "the warning is logged", func() bool {
+		return strings.Count(log.String(), "the restart guard is off") == 1
+	})
 }
 
 // anonymousConn hides the server's run_id from scripts.

@@ -34,29 +34,46 @@ func TestRetry_DelaysWithinBounds(t *testing.T) {
 		policy redlock.RetryPolicy
 		want   func(i int) (low, high time.Duration)
 	}{
-		"defaults": {redlock.RetryPolicy{Attempts: 50}, func(int) (low, high time.Duration) { return 100 * time.Millisecond, 300 * time.Millisecond }},
+		"defaults": {
+			redlock.RetryPolicy{Attempts: 50},
+			func(int) (low, high time.Duration) { return 100 * time.Millisecond, 300 * time.Millisecond },
+		},
 		"own delay": {redlock.RetryPolicy{Attempts: 50, Delay: time.Second}, func(int) (low, high time.Duration) {
 			return 500 * time.Millisecond, 1500 * time.Millisecond
 		}},
-		"little jitter": {redlock.RetryPolicy{Attempts: 50, Delay: time.Second, Jitter: redlock.MinDuration}, func(int) (low, high time.Duration) {
+		"little jitter": {redlock.RetryPolicy{
+			Attempts: 50, Delay: time.Second, Jitter: redlock.MinDuration,
+		}, func(int) (low, high time.Duration) {
 			return 990 * time.Millisecond, 1010 * time.Millisecond
 		}},
-		"growing": {redlock.RetryPolicy{Attempts: 10, Delay: 100 * time.Millisecond, Jitter: redlock.MinDuration, Multiplier: 2, MaxDelay: time.Hour},
+		"growing": {redlock.RetryPolicy{
+			Attempts:   10,
+			Delay:      100 * time.Millisecond,
+			Jitter:     redlock.MinDuration,
+			Multiplier: 2,
+			MaxDelay:   time.Hour,
+		},
 			func(i int) (low, high time.Duration) {
 				d := 100 * time.Millisecond << i
 				return d * 9 / 10, d * 11 / 10
 			}},
-		"capped": {redlock.RetryPolicy{Attempts: 20, Delay: time.Second, Jitter: redlock.MinDuration, Multiplier: 3, MaxDelay: 2 * time.Second},
+		"capped": {redlock.RetryPolicy{
+			Attempts: 20, Delay: time.Second, Jitter: redlock.MinDuration, Multiplier: 3, MaxDelay: 2 * time.Second,
+		},
 			func(i int) (low, high time.Duration) {
 				d := time.Second * time.Duration(min(i+1, 2))
 				return d * 99 / 100, d * 101 / 100
 			}},
-		"capped by default": {redlock.RetryPolicy{Attempts: 20, Delay: time.Second, Jitter: redlock.MinDuration, Multiplier: 10},
+		"capped by default": {redlock.RetryPolicy{
+			Attempts: 20, Delay: time.Second, Jitter: redlock.MinDuration, Multiplier: 10,
+		},
 			func(i int) (low, high time.Duration) {
 				d := []time.Duration{time.Second, 5 * time.Second}[min(i, 1)]
 				return d * 95 / 100, d * 105 / 100
 			}},
-		"delay above the default cap": {redlock.RetryPolicy{Attempts: 20, Delay: time.Minute, Jitter: redlock.MinDuration, Multiplier: 10},
+		"delay above the default cap": {redlock.RetryPolicy{
+			Attempts: 20, Delay: time.Minute, Jitter: redlock.MinDuration, Multiplier: 10,
+		},
 			func(int) (low, high time.Duration) { return 59 * time.Second, 61 * time.Second }},
 	}
 	for name, test := range tests {
@@ -81,7 +98,8 @@ func TestRetry_StopsAtFirstLimit(t *testing.T) {
 		m := cl.Client(redlock.WithRetry(policy))
 		locktest.WantElapsed(t, 2500*time.Millisecond, func() {
 			_, err := m.Mutex("a", redlock.WithWait(2500*time.Millisecond)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum, context.DeadlineExceeded)
+			locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum,
+				context.DeadlineExceeded)
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		})
 		d := locktest.Elapsed(func() {
@@ -243,7 +261,8 @@ func TestRetry_ContinuesAfterLateAttempt(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		clock := &locktest.FakeClock{}
 		slow := cl.ClientWithClock(clock)
-		slow.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { // suspend once while the replies are in flight
+		// suspend once while the replies are in flight
+		slow.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
 			slow.Links[0].Inject(nil)
 			clock.Advance(time.Minute)
 			return locktest.Fault{}

@@ -172,7 +172,8 @@ func TestRWMutex_ReadersExpireIndependently(t *testing.T) {
 		start := time.Now()
 		long := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(5*time.Second)).Reader())
 		locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second)).Reader()) // never released
-		alive := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second), redlock.WithAutoExtend(true)).Reader())
+		alive := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Second),
+			redlock.WithAutoExtend(true)).Reader())
 		writer := cl.Client().RWMutex("a", redlock.WithWait(3500*ms)).Writer()
 		_, err := writer.Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrWaitExpired)
@@ -193,7 +194,7 @@ func TestRWMutex_ReadersExpireIndependently(t *testing.T) {
 
 // Waiting readers acquire right after the downgrade, and the next writer only when all have released.
 func TestDowngrade_AdmitsOnlyReaders(t *testing.T) {
-	for name, trouble := range map[string]func(cl *locktest.Cluster, c *locktest.Client){
+	for name, fault := range map[string]func(cl *locktest.Cluster, c *locktest.Client){
 		"healthy":     func(*locktest.Cluster, *locktest.Client) {},
 		"one stopped": func(cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[0].Stop() },
 		"one frozen":  func(cl *locktest.Cluster, _ *locktest.Client) { cl.Nodes[2].Freeze() },
@@ -220,7 +221,7 @@ func TestDowngrade_AdmitsOnlyReaders(t *testing.T) {
 					time.Sleep(3 * ms)
 				}
 				time.Sleep(200 * ms)
-				trouble(cl, c)
+				fault(cl, c)
 				start := time.Now()
 				chk.Downgrade(t.Context(), rw, l, 0)
 				time.Sleep(290 * ms)

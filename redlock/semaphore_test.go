@@ -53,7 +53,7 @@ func TestSemaphore_FIFO(t *testing.T) {
 
 // One master is down, another is slow, and some waiters cancel.
 func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
-	for name, trouble := range map[string]func(cl *locktest.Cluster){
+	for name, fault := range map[string]func(cl *locktest.Cluster){
 		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
 		"frozen":  func(cl *locktest.Cluster) { cl.Nodes[0].Freeze() },
 		"slow":    func(cl *locktest.Cluster) { cl.Nodes[2].Delay(locktest.NodeTimeout * 9 / 10) },
@@ -62,7 +62,7 @@ func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 			seed := rand.Uint64()
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
-				trouble(cl)
+				fault(cl)
 				chk := locktest.NewChecker(t, seed)
 				var clients []*locktest.Client
 				for range 5 {
@@ -99,7 +99,7 @@ func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 }
 
 func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
-	for name, trouble := range map[string]func(cl *locktest.Cluster, i int){
+	for name, fault := range map[string]func(cl *locktest.Cluster, i int){
 		"wiped":     func(cl *locktest.Cluster, i int) { cl.Nodes[i%3].Wipe() },
 		"restarted": func(cl *locktest.Cluster, i int) { cl.Nodes[i%3].Stop(); time.Sleep(20 * ms); cl.Nodes[i%3].Start() },
 	} {
@@ -115,7 +115,7 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 					time.Sleep(10 * ms)
 				}
 				for i := range 3 { // each node once, more than a heartbeat and an extension apart
-					trouble(cl, i)
+					fault(cl, i)
 					time.Sleep(1500 * ms)
 					if err := l.Extend(t.Context(), time.Hour); err != nil {
 						t.Fatal(err)
@@ -312,7 +312,17 @@ func TestSemaphore_LateAcquireDoesNotMovePermit(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		keys := []node.Keys{locktest.Keys(t, "s").For(node.Semaphore)}
 		for i, slot := range []int{0, 1} { // short-lived leftovers
-			nodetest.Ask(cl.Nodes[i], &node.Op{Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 2, Slot: slot, Exact: true, Holder: "other", TTL: 50 * ms, CounterTTL: time.Hour})
+			nodetest.Ask(cl.Nodes[i], &node.Op{
+				Kind:       node.Acquire,
+				Primitive:  node.Semaphore,
+				Keys:       keys,
+				Permits:    2,
+				Slot:       slot,
+				Exact:      true,
+				Holder:     "other",
+				TTL:        50 * ms,
+				CounterTTL: time.Hour,
+			})
 		}
 		c := cl.Client(redlock.WithTTL(lease))
 		asked := 0
@@ -401,10 +411,10 @@ func TestSemaphore_ManyNamesConcurrently(t *testing.T) {
 		}
 		start := time.Now()
 		var wg sync.WaitGroup
-		var watches []*locktest.Checker
+		var checkers []*locktest.Checker
 		for s := range locktest.Size(10, 2) {
 			chk := locktest.NewChecker(t, 0)
-			watches = append(watches, chk)
+			checkers = append(checkers, chk)
 			for i := range 40 {
 				wg.Go(func() { chk.Use(t.Context(), clients[i%8].Semaphore(fmt.Sprint("s", s), 5), i, 5, 20*ms) })
 			}
@@ -413,7 +423,7 @@ func TestSemaphore_ManyNamesConcurrently(t *testing.T) {
 		if d := time.Since(start); d > 8*40*ms {
 			t.Errorf("8 laps of 20 ms took %v", d)
 		}
-		for _, chk := range watches {
+		for _, chk := range checkers {
 			if len(chk.Grants) != 40 || chk.MaxHolders != 5 {
 				t.Errorf("%d served, at most %d at a time", len(chk.Grants), chk.MaxHolders)
 			}
@@ -445,7 +455,7 @@ func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
 		handles = append(handles, locktest.OpenURLs(t, urls).Semaphore("x", 2, redlock.WithTTL(time.Minute)))
 	}
 	for range 3 {
-		first, second := locktest.AcquireBackground(t, handles[0]), locktest.AcquireBackground(t, handles[1])
+		first, second := locktest.Acquire(t, handles[0]), locktest.Acquire(t, handles[1])
 		redistest.Eventually(t, "the third is refused", func() bool {
 			_, err := handles[2].TryAcquire(t.Context())
 			if err == nil {
@@ -453,8 +463,8 @@ func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
 			}
 			return errors.Is(err, redlock.ErrNotAcquired) // as opposed to a timeout
 		})
-		locktest.ReleaseBackground(t, first)
-		locktest.ReleaseBackground(t, second)
+		locktest.Release(t, first)
+		locktest.Release(t, second)
 	}
 }
 
@@ -465,11 +475,11 @@ func TestSemaphore_AdmitsSimultaneousCallers(t *testing.T) {
 	leases := make([]*redlock.Lease, 64)
 	var wg sync.WaitGroup
 	for i := range leases {
-		wg.Go(func() { leases[i] = locktest.AcquireBackground(t, clients[i%8].Semaphore("x", 64)) })
+		wg.Go(func() { leases[i] = locktest.Acquire(t, clients[i%8].Semaphore("x", 64)) })
 	}
 	wg.Wait()
 	for _, lease := range leases {
-		locktest.ReleaseBackground(t, lease)
+		locktest.Release(t, lease)
 	}
 	locktest.AwaitNoLeaks(t, servers)
 }
@@ -482,7 +492,7 @@ func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker 
 	full := make(chan struct{})
 	for i := range workers {
 		wg.Go(func() {
-			lease := locktest.AcquireBackground(t, permit(i))
+			lease := locktest.Acquire(t, permit(i))
 			switch n := in.Add(1); {
 			case n > permits:
 				t.Errorf("%d of %d permits are used", n, permits)
@@ -495,7 +505,7 @@ func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker 
 			}
 			<-full
 			in.Add(-1)
-			locktest.ReleaseBackground(t, lease)
+			locktest.Release(t, lease)
 		})
 	}
 	wg.Wait()

@@ -171,7 +171,9 @@ func TestShutdown_HonorsContext(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 		defer cancel()
-		locktest.WantElapsed(t, locktest.NodeTimeout/2, func() { locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded) })
+		locktest.WantElapsed(t, locktest.NodeTimeout/2, func() {
+			locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
+		})
 		locktest.WantEnded(t, l, redlock.ErrClosed)
 	})
 }
@@ -301,7 +303,8 @@ func TestClose_AfterLossLeaksNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				before := goleak.IgnoreCurrent()
-				c := cl.Client(redlock.WithTTL(time.Second), redlock.WithAutoExtend(true), redlock.WithExtendInterval(redlock.MinDuration))
+				c := cl.Client(redlock.WithTTL(time.Second), redlock.WithAutoExtend(true),
+					redlock.WithExtendInterval(redlock.MinDuration))
 				l := locktest.Acquire(t, c.Mutex("a", opt))
 				for _, n := range cl.Nodes {
 					n.Delay(locktest.NodeTimeout / 2)

@@ -60,7 +60,9 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(false)))
 		time.Sleep(time.Second)
 		pass, slow := locktest.Latency(0), locktest.Latency(gap)
-		for i, rounds := range [][]locktest.Injector{{pass, pass, slow}, {slow, pass, locktest.Disconnect}, {locktest.Disconnect, slow, pass}} {
+		for i, rounds := range [][]locktest.Injector{
+			{pass, pass, slow}, {slow, pass, locktest.Disconnect}, {locktest.Disconnect, slow, pass},
+		} {
 			var n atomic.Int32
 			c.Links[i].Inject(func(op *node.Op) locktest.Fault {
 				switch op.Kind {

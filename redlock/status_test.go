@@ -43,7 +43,8 @@ func TestInspect_ReportsHolders(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			s := inspect(t, tt.of)
-			if s.State != redlock.StateFull || len(s.Holders) != tt.holds || s.Name != leases[0].Name() || s.Token != leases[tt.holds-1].Token() {
+			if s.State != redlock.StateFull || len(s.Holders) != tt.holds || s.Name != leases[0].Name() ||
+				s.Token != leases[tt.holds-1].Token() {
 				t.Errorf("%s: %+v", tt.what, s)
 				continue
 			}
@@ -51,7 +52,8 @@ func TestInspect_ReportsHolders(t *testing.T) {
 			for i, h := range s.Holders {
 				// IDs are monotonic, but the clock restarts in each bubble.
 				since, ttl := began.Add(time.Duration(i)*time.Second), ttl-time.Duration(tt.holds-i)*time.Second
-				if h.Label != "web-3" || h.Since.Before(since) || h.TTL != ttl || h.Nodes != 3 || h.Writes != tt.writes || fmt.Sprint(h.Names) != tt.names {
+				if h.Label != "web-3" || h.Since.Before(since) || h.TTL != ttl || h.Nodes != 3 ||
+					h.Writes != tt.writes || fmt.Sprint(h.Names) != tt.names {
 					t.Errorf("%s: holder %+v, since %v, want %v, TTL %v", tt.what, h, h.Since, since, ttl)
 				}
 			}
@@ -82,8 +84,8 @@ func TestInspect_ReportsState(t *testing.T) {
 		want(redlock.StatePartial, 2, ttl)
 		locktest.DeleteLock(t, cl.Nodes[1], l)
 		want(redlock.StateSplit, 1, 0) // blocks no caller
-		cl.Nodes[0].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
-		cl.Nodes[1].Set(locktest.Keys(t, "b").Lock, "somebody's who gave it no end")
+		cl.Nodes[0].Set(locktest.Keys(t, "b").Lock, "foreign key without expiry")
+		cl.Nodes[1].Set(locktest.Keys(t, "b").Lock, "foreign key without expiry")
 		s := inspect(t, c.Mutex("b"))
 		if h := s.Holders[0]; s.State != redlock.StatePartial || h.TTL >= 0 || h.Label != "" || !h.Since.IsZero() {
 			t.Errorf("%+v", s)

@@ -40,11 +40,24 @@ func TestToken_IncreasesWithDivergedCounters(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.Unguarded
 		ahead := int64(1) << 52
-		lift := &node.Op{Kind: node.Acquire, Keys: []node.Keys{locktest.Keys(t, "a")}, Holder: "other", TTL: time.Second, Floor: time.Now().UnixMicro(), CounterTTL: time.Hour}
+		lift := &node.Op{
+			Kind:       node.Acquire,
+			Keys:       []node.Keys{locktest.Keys(t, "a")},
+			Holder:     "other",
+			TTL:        time.Second,
+			Floor:      time.Now().UnixMicro(),
+			CounterTTL: time.Hour,
+		}
 		if v := nodetest.Ask(cl.Nodes[0], lift); v.Verdict != node.Granted {
 			t.Fatal(v)
 		}
-		nodetest.Ask(cl.Nodes[0], &node.Op{Kind: node.Raise, Keys: []node.Keys{locktest.Keys(t, "a")}, Holder: "other", Token: ahead, CounterTTL: time.Hour})
+		nodetest.Ask(cl.Nodes[0], &node.Op{
+			Kind:       node.Raise,
+			Keys:       []node.Keys{locktest.Keys(t, "a")},
+			Holder:     "other",
+			Token:      ahead,
+			CounterTTL: time.Hour,
+		})
 		time.Sleep(2 * time.Second)
 		c := cl.Client()
 		var last fencing.Token
@@ -228,7 +241,10 @@ func TestToken_FailedRaiseRollsBack(t *testing.T) {
 		"raise fails":          {locktest.Reply(node.Failed(locktest.ErrReplyLost, false)), redlock.ErrNoQuorum},
 		"raise cannot be sent": {locktest.Disconnect, redlock.ErrNoQuorum},
 		"raise reply is lost":  {locktest.DropReply, redlock.ErrNoQuorum},
-		"lock is gone":         {locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}), redlock.ErrNotAcquired},
+		"lock is gone": {
+			locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Missing, Delivery: node.Replied}),
+			redlock.ErrNotAcquired,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -314,8 +330,10 @@ func TestToken_IncreasesAcrossPrimitives(t *testing.T) {
 				down := cl.Nodes[i%n]
 				down.Stop()
 				lk := []redlock.Locker{
-					c.Mutex("a"), c.Group([]string{"a", "b"}), c.Semaphore("a", 7), c.RWMutex("a").Reader(), c.RWMutex("a").Writer(),
-					c.Mutex("a", redlock.WithFair(true)), c.Semaphore("a", 1), c.Group([]string{"z", "a"}, redlock.WithFair(true)),
+					c.Mutex("a"), c.Group([]string{"a", "b"}), c.Semaphore("a",
+						7), c.RWMutex("a").Reader(), c.RWMutex("a").Writer(),
+					c.Mutex("a", redlock.WithFair(true)), c.Semaphore("a", 1), c.Group([]string{"z", "a"},
+						redlock.WithFair(true)),
 				}[i*i%8]
 				l := locktest.Acquire(t, lk)
 				if l.Token() <= last {
@@ -339,13 +357,15 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 	var k tokenChecker
 	var wg sync.WaitGroup
 	for i := range 8 {
-		off := []time.Duration{0, time.Hour, -time.Hour, 900 * time.Millisecond, -900 * time.Millisecond, time.Minute, -time.Minute, 0}[i]
+		off := []time.Duration{
+			0, time.Hour, -time.Hour, 900 * time.Millisecond, -900 * time.Millisecond, time.Minute, -time.Minute, 0,
+		}[i]
 		c := locktest.OpenSkewed(t, servers, off, redlock.WithRetry(redlock.RetryPolicy{Delay: 2 * time.Millisecond}))
 		wg.Go(func() {
 			for range turns {
-				l := locktest.AcquireBackground(t, c.Mutex("doc"))
+				l := locktest.Acquire(t, c.Mutex("doc"))
 				k.record(t, l)
-				locktest.ReleaseBackground(t, l)
+				locktest.Release(t, l)
 			}
 		})
 	}
@@ -366,7 +386,7 @@ func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 	var k tokenChecker
 	m := c.Mutex("doc", redlock.WithTTL(time.Second), redlock.WithFenceIdleTTL(20*time.Millisecond))
 	lease := func() {
-		l := locktest.AcquireBackground(t, m)
+		l := locktest.Acquire(t, m)
 		k.record(t, l)
 		_ = l.Release(t.Context()) // may have expired on a busy machine
 	}

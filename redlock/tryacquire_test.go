@@ -146,13 +146,17 @@ func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 }
 
 func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
-	for competitorStays, want := range map[time.Duration]int{locktest.NodeTimeout + 5*ms: http.StatusOK, ttl: http.StatusServiceUnavailable} {
+	for competitorStays, want := range map[time.Duration]int{
+		locktest.NodeTimeout + 5*ms: http.StatusOK, ttl: http.StatusServiceUnavailable,
+	} {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			locktest.SetLock(t, cl.Nodes[0], "a", "competitor", competitorStays)
 			cl.Nodes[2].Freeze()
 			m, response := cl.Client().Mutex("a"), httptest.NewRecorder()
-			locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m }, httplock.WithLogger(slog.New(slog.DiscardHandler)))
-			locked(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/", http.NoBody))
+			locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m },
+				httplock.WithLogger(slog.New(slog.DiscardHandler)))
+			locked(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response,
+				httptest.NewRequest(http.MethodPost, "/", http.NoBody))
 			if response.Code != want {
 				t.Errorf("status %d, want %d", response.Code, want)
 			}
@@ -166,7 +170,9 @@ func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
 		c, competitor := cl.Client(), 0
 		c.Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
 			competitor++
-			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)}}
+			return locktest.Fault{
+				Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)},
+			}
 		}))
 		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrUndecided)
@@ -263,7 +269,9 @@ func TestTry_BoundedWithSlowNode(t *testing.T) {
 
 // Two holders split the nodes, so neither has a quorum and the attempt is repeated.
 func TestTry_BoundedOnSplitVote(t *testing.T) {
-	for _, delay := range []time.Duration{0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 6 / 10, locktest.NodeTimeout * 9 / 10} {
+	for _, delay := range []time.Duration{
+		0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 6 / 10, locktest.NodeTimeout * 9 / 10,
+	} {
 		t.Run(delay.String(), func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				locktest.SetLock(t, cl.Nodes[0], "a", "x", time.Hour)
@@ -275,7 +283,8 @@ func TestTry_BoundedOnSplitVote(t *testing.T) {
 				if d := locktest.Elapsed(func() {
 					_, err := c.Mutex("a").TryAcquire(t.Context())
 					locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) { // it takes a second attempt to tell leftovers from competitors
+					// it takes a second attempt to tell leftovers from competitors
+				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) {
 					t.Errorf("TryAcquire took %v, node timeout is %v", d, locktest.NodeTimeout)
 				}
 				if n := len(c.Sent(node.Acquire)); n > 20 {
@@ -294,7 +303,8 @@ func TestTry_RaceHasWinner(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	var clients []*redlock.Client
 	for range 3 { // each call retries for one node timeout
-		c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(15*time.Second))
+		c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(time.Minute),
+			redlock.WithNodeTimeout(15*time.Second))
 		locktest.WarmUp(t, c, servers)
 		clients = append(clients, c)
 	}
@@ -309,7 +319,7 @@ func TestTry_RaceHasWinner(t *testing.T) {
 				wg.Go(func() {
 					if l, err := attempt(c.Mutex("race")); err == nil {
 						won.Add(1)
-						locktest.ReleaseBackground(t, l)
+						locktest.Release(t, l)
 					}
 				})
 			}

@@ -53,16 +53,28 @@ func TestVerify_ReflectsNodeState(t *testing.T) {
 		do   func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease)
 		want error
 	}{
-		"held":               {func(*testing.T, *locktest.Cluster, *redlock.Lease) {}, nil},
-		"lost on a minority": {func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Minority(), l) }, nil},
-		"lost on a majority": {func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Majority(), l) }, redlock.ErrLeaseLost},
+		"held": {func(*testing.T, *locktest.Cluster, *redlock.Lease) {}, nil},
+		"lost on a minority": {
+			func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Minority(), l) },
+			nil,
+		},
+		"lost on a majority": {
+			func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) { locktest.DeleteLocks(t, cl.Majority(), l) },
+			redlock.ErrLeaseLost,
+		},
 		"one lost, one down": {func(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) {
 			locktest.DeleteLock(t, cl.Nodes[0], l)
 			cl.Nodes[1].Stop()
 		}, redlock.ErrNoQuorum},
-		"majority down": {func(_ *testing.T, cl *locktest.Cluster, _ *redlock.Lease) { cl.Nodes[0].Freeze(); cl.Nodes[1].Stop() }, redlock.ErrNoQuorum},
-		"run out":       {func(*testing.T, *locktest.Cluster, *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
-		"released":      {func(t *testing.T, _ *locktest.Cluster, l *redlock.Lease) { locktest.Release(t, l) }, redlock.ErrReleased},
+		"majority down": {
+			func(_ *testing.T, cl *locktest.Cluster, _ *redlock.Lease) { cl.Nodes[0].Freeze(); cl.Nodes[1].Stop() },
+			redlock.ErrNoQuorum,
+		},
+		"run out": {func(*testing.T, *locktest.Cluster, *redlock.Lease) { time.Sleep(ttl) }, redlock.ErrLeaseLost},
+		"released": {
+			func(t *testing.T, _ *locktest.Cluster, l *redlock.Lease) { locktest.Release(t, l) },
+			redlock.ErrReleased,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

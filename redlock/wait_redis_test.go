@@ -81,14 +81,16 @@ func TestWaiters_AllServedUnderContention(t *testing.T) {
 // A client that cannot win must not head the queue on the nodes that it reaches.
 func TestWaiters_NotBlockedByPartitionedClient(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never replies
+	hung, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never replies
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer hung.Close()
 	servers := redistest.Start(t, 3)
 	clients := locktest.OpenMany(t, 2, servers)
-	cutOff := locktest.OpenURLs(t, []string{"redis://" + servers[0].Addr, "redis://" + silent.Addr().String(), "redis://" + servers[2].Addr})
+	cutOff := locktest.OpenURLs(t, []string{
+		"redis://" + servers[0].Addr, "redis://" + hung.Addr().String(), "redis://" + servers[2].Addr,
+	})
 	locktest.WarmUp(t, cutOff, []*redistest.Server{servers[0], servers[2]})
 	servers[2].Kill()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -120,15 +122,15 @@ func TestWaiters_WarnOnceWithoutPubSub(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	urls := redistest.URLs(servers)
 	for i, s := range servers {
-		s.ACL(t, "deaf on >p ~* resetchannels +@all")
-		urls[i] = "redis://deaf:p@" + s.Addr
+		s.ACL(t, "nopubsub on >p ~* resetchannels +@all")
+		urls[i] = "redis://nopubsub:p@" + s.Addr
 	}
 	var log locktest.Log
-	deaf := locktest.OpenURLs(t, urls, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	lossy := locktest.OpenURLs(t, urls, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	warned := func() int { return strings.Count(log.String(), "sends no messages") }
-	takeTurns(t, 3, mutexes(append(locktest.OpenMany(t, 3, servers), deaf)...)...)
+	takeTurns(t, 3, mutexes(append(locktest.OpenMany(t, 3, servers), lossy)...)...)
 	redistest.Eventually(t, "the warning is logged", func() bool { return warned() > 0 })
-	_ = deaf.Close()
+	_ = lossy.Close()
 	if n := warned(); n != 1 {
 		t.Errorf("warned %d times", n)
 	}
@@ -139,15 +141,15 @@ func TestWaiters_ShareSubscription(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	clients := locktest.OpenMany(t, 20, servers, redlock.WithTTL(time.Minute))
-	lease := locktest.AcquireBackground(t, clients[0].Mutex("x"))
+	lease := locktest.Acquire(t, clients[0].Mutex("x"))
 	var wg sync.WaitGroup
 	for i := range 100 {
-		wg.Go(func() { locktest.ReleaseBackground(t, locktest.AcquireBackground(t, clients[i%20].Mutex("x"))) })
+		wg.Go(func() { locktest.Release(t, locktest.Acquire(t, clients[i%20].Mutex("x"))) })
 	}
 	redistest.Eventually(t, "one of each client waits", func() bool { return queueLength(servers[0]) == 20 })
 	listeners := func() int { return len(servers[0].DB.PubSubChannels(t.Context(), "*").Val()) }
 	redistest.Eventually(t, "all clients are subscribed", func() bool { return listeners() == 20 })
-	locktest.ReleaseBackground(t, lease)
+	locktest.Release(t, lease)
 	wg.Wait()
 	locktest.AwaitNoLeaks(t, servers)
 	redistest.Eventually(t, "all clients have unsubscribed", func() bool { return listeners() == 0 })
@@ -158,16 +160,16 @@ func TestWaiters_SkipCrashedClients(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
 	clients := locktest.OpenMany(t, 3, servers)
-	holder := locktest.AcquireBackground(t, clients[0].Mutex("x", redlock.WithTTL(time.Minute)))
+	holder := locktest.Acquire(t, clients[0].Mutex("x", redlock.WithTTL(time.Minute)))
 	for i := range 5 {
 		dead, die := openCrashable(t, servers)
 		go func() { _, _ = dead.Mutex("x", redlock.WithFair(true)).Acquire(context.Background()) }()
 		redistest.Eventually(t, "it waits", func() bool { return queueLength(servers[0]) == i+1 })
 		die()
 	}
-	locktest.ReleaseBackground(t, holder)
-	locktest.AcquireBackground(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // never released
-	locktest.ReleaseBackground(t, locktest.AcquireBackground(t, clients[2].Mutex("x")))
+	locktest.Release(t, holder)
+	locktest.Acquire(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // never released
+	locktest.Release(t, locktest.Acquire(t, clients[2].Mutex("x")))
 }
 
 // openLockers returns n handles on one lock, each from its own client.
@@ -204,7 +206,7 @@ func takeTurns(t *testing.T, least int64, lockers ...redlock.Locker) {
 				} else {
 					t.Error("mutual exclusion violated")
 				}
-				locktest.ReleaseBackground(t, lease)
+				locktest.Release(t, lease)
 			}
 		})
 	}

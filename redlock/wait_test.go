@@ -167,11 +167,11 @@ func TestWaiters_CloseDequeuesAndWakesNext(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
-		dying, living := cl.Client(), cl.Client()
+		crashed, living := cl.Client(), cl.Client()
 		var wg sync.WaitGroup
 		for range 10 {
 			wg.Go(func() {
-				l, err := newLock(dying.Client).Acquire(t.Context())
+				l, err := newLock(crashed.Client).Acquire(t.Context())
 				if err == nil { // acquired just before Close
 					<-l.Context().Done()
 					err = context.Cause(l.Context())
@@ -185,10 +185,10 @@ func TestWaiters_CloseDequeuesAndWakesNext(t *testing.T) {
 		time.Sleep(50 * ms)
 		released := time.Now()
 		locktest.Release(t, l)
-		_ = dying.Close()
+		_ = crashed.Close()
 		wg.Wait()
 		if d := got.Sub(released); d > 300*ms {
-			t.Errorf("in after %v", d)
+			t.Errorf("acquired after %v", d)
 		}
 		cl.WantNoLeaks(4 * time.Second)
 	})
@@ -365,7 +365,9 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 				}
 				far := cl.NewClient(locktest.SkewedClock(0), redlock.WithNodeTimeout(500*ms))
 				for i := range far.Links {
-					locktest.InjectAll([]*locktest.Client{far}, i, func(*node.Op) locktest.Fault { return locktest.Fault{Delay: rtt} })
+					locktest.InjectAll([]*locktest.Client{far}, i, func(*node.Op) locktest.Fault {
+						return locktest.Fault{Delay: rtt}
+					})
 				}
 				for range locktest.Size(3, 1) {
 					start := time.Now()
@@ -430,8 +432,16 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 		down       int
 		start, end func(cl *locktest.Cluster, i int)
 	}{
-		"two stopped":  {2, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Stop() }, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Start() }},
-		"three frozen": {3, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Freeze() }, func(cl *locktest.Cluster, i int) { cl.Nodes[i].Thaw() }},
+		"two stopped": {
+			2,
+			func(cl *locktest.Cluster, i int) { cl.Nodes[i].Stop() },
+			func(cl *locktest.Cluster, i int) { cl.Nodes[i].Start() },
+		},
+		"three frozen": {
+			3,
+			func(cl *locktest.Cluster, i int) { cl.Nodes[i].Freeze() },
+			func(cl *locktest.Cluster, i int) { cl.Nodes[i].Thaw() },
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -505,18 +515,18 @@ func TestWaiters_ReleaseWakesOnlyOne(t *testing.T) {
 			wg.Go(func() { got <- locktest.Acquire(t, clients[i%len(clients)].Mutex("a", redlock.WithTTL(time.Hour))) })
 		}
 		time.Sleep(locktest.Size(time.Minute, 5*time.Second))
-		heard := func() (n int64) {
+		messages := func() (n int64) {
 			for _, c := range clients {
 				n += c.Links[0].Messages.Load()
 			}
 			return n
 		}
 		for l != nil {
-			before := heard()
+			before := messages()
 			locktest.Release(t, l)
 			l = nil
 			time.Sleep(100 * ms)
-			if n := heard() - before; n > 1 || n == 0 && len(got) > 0 {
+			if n := messages() - before; n > 1 || n == 0 && len(got) > 0 {
 				t.Fatalf("%d messages of one node for one release", n)
 			}
 			if len(got) > 1 {

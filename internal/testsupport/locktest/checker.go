@@ -115,22 +115,22 @@ func (chk *Checker) Granted(c Grant, floor fencing.Token) {
 }
 
 func (chk *Checker) check() {
-	readers, alone, permits := 0, 0, map[int]int{}
+	readers, exclusive, permits := 0, 0, map[int]int{}
 	for l, c := range chk.live {
 		if l.Validity() <= 0 {
 			continue
 		}
 		switch {
 		case c.Permits == 0:
-			alone++
+			exclusive++
 		case c.Permits < 0:
 			readers++
 		default:
 			permits[c.Permits]++
 		}
 	}
-	if alone > 1 || alone == 1 && readers+len(permits) > 0 {
-		chk.t.Errorf("seed %d, %v: %d exclusive leases beside %d readers", chk.seed, time.Now(), alone, readers)
+	if exclusive > 1 || exclusive == 1 && readers+len(permits) > 0 {
+		chk.t.Errorf("seed %d, %v: %d exclusive leases beside %d readers", chk.seed, time.Now(), exclusive, readers)
 	}
 	for k := range permits {
 		n := 0

@@ -231,7 +231,14 @@ func ScatterCounters(t *testing.T, cl *Cluster) {
 	t.Helper()
 	for i, n := range cl.Nodes {
 		floor := time.Now().Add(time.Duration(i) * 100 * time.Millisecond).UnixMicro()
-		nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{Keys(t, "a")}, Holder: "x", TTL: time.Second, Floor: floor, CounterTTL: time.Hour})
+		nodetest.Ask(n, &node.Op{
+			Kind:       node.Acquire,
+			Keys:       []node.Keys{Keys(t, "a")},
+			Holder:     "x",
+			TTL:        time.Second,
+			Floor:      floor,
+			CounterTTL: time.Hour,
+		})
 		nodetest.Ask(n, &node.Op{Kind: node.Release, Keys: []node.Keys{Keys(t, "a")}, Holder: "x"})
 	}
 }

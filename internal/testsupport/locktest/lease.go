@@ -34,23 +34,6 @@ func Release(t testing.TB, l *redlock.Lease) {
 	}
 }
 
-// AcquireBackground is like [Acquire] with a context that is never canceled.
-func AcquireBackground(t testing.TB, l redlock.Locker) *redlock.Lease {
-	t.Helper()
-	lease, err := l.Acquire(context.Background())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lease
-}
-
-func ReleaseBackground(t testing.TB, l *redlock.Lease) {
-	t.Helper()
-	if err := l.Release(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // WantErr fails the test unless err matches want and none of not. A nil want requires success.
 func WantErr(t testing.TB, err, want error, not ...error) {
 	t.Helper()

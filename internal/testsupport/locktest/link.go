@@ -53,10 +53,10 @@ func (l *Link) Calls() int {
 }
 
 // Listen subscribes to the channel and counts its messages.
-func (l *Link) Listen(channel string, heard func(message string), state func(err error)) (stop func()) {
+func (l *Link) Listen(channel string, onMessage func(message string), state func(err error)) (stop func()) {
 	return l.Node.Listen(channel, func(message string) {
 		l.Messages.Add(1)
-		heard(message)
+		onMessage(message)
 	}, state)
 }
 

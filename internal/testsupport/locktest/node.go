@@ -68,7 +68,9 @@ func Keys(t testing.TB, name string) node.Keys {
 // SetLock acquires a lock directly on one node, bypassing the client.
 func SetLock(t testing.TB, n node.Node, name, holder string, ttl time.Duration) node.Vote {
 	t.Helper()
-	return nodetest.Ask(n, &node.Op{Kind: node.Acquire, Keys: []node.Keys{Keys(t, name)}, Holder: holder, TTL: ttl, CounterTTL: time.Hour})
+	return nodetest.Ask(n, &node.Op{
+		Kind: node.Acquire, Keys: []node.Keys{Keys(t, name)}, Holder: holder, TTL: ttl, CounterTTL: time.Hour,
+	})
 }
 
 // DeleteLock removes the lease's lock from one node.

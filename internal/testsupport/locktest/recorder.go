@@ -29,7 +29,7 @@ func (l *Log) Option() redlock.ClientOption {
 }
 
 // Since calls [Settle] and returns all but the first n lines.
-func (l *Log) Since(n int) (news []string) {
+func (l *Log) Since(n int) (lines []string) {
 	Settle()
 	all := strings.Split(strings.TrimSpace(l.String()), "\n")
 	return all[min(n, len(all)):]

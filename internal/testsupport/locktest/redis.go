@@ -33,7 +33,9 @@ func Open(t testing.TB, servers []*redistest.Server, opts ...redlock.ClientOptio
 // OpenURLs is like [Open] for URLs.
 func OpenURLs(t testing.TB, urls []string, opts ...redlock.ClientOption) *redlock.Client {
 	t.Helper()
-	c, err := redlock.Open(urls, append([]redlock.ClientOption{WithRedisTimeout, redlock.WithLogger(slog.New(slog.DiscardHandler))}, opts...)...)
+	c, err := redlock.Open(urls, append([]redlock.ClientOption{
+		WithRedisTimeout, redlock.WithLogger(slog.New(slog.DiscardHandler)),
+	}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +50,9 @@ func OpenSkewed(t testing.TB, servers []*redistest.Server, off time.Duration, op
 }
 
 // OpenWith returns a client with the given clock and connection options.
-func OpenWith(t testing.TB, servers []*redistest.Server, clock drift.Clock, conn redis.Options, opts ...redlock.ClientOption) *redlock.Client {
+func OpenWith(
+	t testing.TB, servers []*redistest.Server, clock drift.Clock, conn redis.Options, opts ...redlock.ClientOption,
+) *redlock.Client {
 	t.Helper()
 	nodes := make([]node.Node, len(servers))
 	var registry redisnode.ServerRegistry
@@ -89,7 +93,7 @@ func WarmUp(t testing.TB, c *redlock.Client, servers []*redistest.Server) {
 func AcquireOnAll(t testing.TB, m *redlock.Mutex, servers []*redistest.Server) (l *redlock.Lease) {
 	t.Helper()
 	redistest.Eventually(t, "all masters vote", func() bool {
-		l = AcquireBackground(t, m)
+		l = Acquire(t, m)
 		missing := func(s *redistest.Server) bool {
 			return !strings.HasPrefix(s.DB.Get(context.Background(), "lock:"+l.Name()).Val(), l.Holder())
 		}
@@ -108,9 +112,9 @@ func AcquireOnAll(t testing.TB, m *redlock.Mutex, servers []*redistest.Server) (
 // WantUsable acquires and releases a lock, and checks that its key appears in db and disappears.
 func WantUsable(t *testing.T, c *redlock.Client, db redis.UniversalClient) {
 	t.Helper()
-	l := AcquireBackground(t, c.Mutex("open"))
+	l := Acquire(t, c.Mutex("open"))
 	redistest.Eventually(t, "the key exists", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 1 })
-	ReleaseBackground(t, l)
+	Release(t, l)
 	redistest.Eventually(t, "the key is deleted", func() bool { return db.Exists(t.Context(), "lock:open").Val() == 0 })
 }
 

@@ -394,7 +394,7 @@ func TestAcquire_CrowdedNameDelaysNoOther(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		c.Inject(locktest.Latency(10 * ms))
-		for range 2000 {
+		for range locktest.Size(2000, 200) {
 			go func() { _, _ = c.Semaphore("crowded", 1).Acquire(t.Context()) }()
 		}
 		synctest.Wait()

@@ -22,7 +22,7 @@ func TestBootstrap_ConcurrentClients(t *testing.T) {
 						m.Wipe()
 					}
 					var wg sync.WaitGroup
-					for i := range 40 {
+					for i := range locktest.Size(40, 10) {
 						c := cl.Client()
 						for _, link := range c.Links {
 							d := rand.N(far + 1)

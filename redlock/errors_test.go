@@ -248,6 +248,7 @@ func TestError_NamesHolderOfContendedLock(t *testing.T) {
 }
 
 func TestError_ShortForLargeGroup(t *testing.T) {
+	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		names := make([]string, redlock.MaxNames)
 		for i := range names {

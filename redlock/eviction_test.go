@@ -46,12 +46,13 @@ func TestEviction_KeepsWaiterOrder(t *testing.T) {
 
 // Random evictions of queue keys on one node cause neither errors nor stalls.
 func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		for _, n := range cl.Nodes {
 			n.Delay(ms)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), locktest.Size(2*time.Second, 500*ms))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		var wg sync.WaitGroup
 		sem, rw := locktest.NewChecker(t, 0), locktest.NewChecker(t, 0)
@@ -83,7 +84,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		}
 		wg.Wait()
 		for what, chk := range map[string]*locktest.Checker{"semaphore": sem, "read-write lock": rw} {
-			if g := chk.MaxGap(3 * ms); len(chk.Grants) < locktest.Size(100, 25) || g > 500*ms {
+			if g := chk.MaxGap(3 * ms); len(chk.Grants) < 100 || g > 500*ms {
 				t.Errorf("%s: %d grants, free for %v with waiters", what, len(chk.Grants), g)
 			}
 		}

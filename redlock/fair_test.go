@@ -319,6 +319,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 
 // Each client has random loss and delay on its link to a different node.
 func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
+	waiters := locktest.Size(150, 30)
 	for _, kind := range locktest.Cases(locktest.FairKinds...) {
 		t.Run(kind, func(t *testing.T) {
 			seed := rand.Uint64()
@@ -328,7 +329,7 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 				randN := func(n int) int { mu.Lock(); defer mu.Unlock(); return rnd.IntN(n) }
 				chk := locktest.NewChecker(t, seed)
 				var wg sync.WaitGroup
-				for i := range 150 {
+				for i := range waiters {
 					c := cl.Client()
 					for j, link := range c.Links {
 						link.Inject(func(*node.Op) locktest.Fault {
@@ -351,7 +352,7 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 					time.Sleep(50 * ms)
 				}
 				wg.Wait()
-				chk.WantOrder(150)
+				chk.WantOrder(waiters)
 				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
@@ -360,6 +361,7 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 
 func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
+	total := locktest.Size(40, 8)
 	for _, kind := range locktest.Cases(locktest.FairKinds...) {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -368,8 +370,8 @@ func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg, waiters sync.WaitGroup
 				var mu sync.Mutex
-				waiting := 40
-				for i := range 40 {
+				waiting := total
+				for i := range total {
 					lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
 					waiters.Go(func() {
 						l := locktest.Acquire(t, lk)
@@ -405,7 +407,7 @@ func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 				waiters.Wait()
 				cancel()
 				wg.Wait()
-				chk.WantOrder(40)
+				chk.WantOrder(total)
 				cl.WantNoLeaks(11 * time.Second)
 			})
 		})

@@ -224,7 +224,7 @@ func TestGroup_InvalidNames(t *testing.T) {
 				}
 			}
 		}
-		locktest.Release(t, locktest.Acquire(t, c.Group(many[1:])))
+		locktest.Release(t, locktest.Acquire(t, c.Group(locktest.Size(many[1:], many[:10]))))
 		names := []string{"b", "a"}
 		g := c.Group(names)
 		names[0] = "z"
@@ -302,14 +302,14 @@ func TestGroup_OverlappingMakeProgress(t *testing.T) {
 				for i, names := range [][]string{{"a", "b"}, {"b", "a"}, {"b", "c"}, {"c", "a"}} {
 					g := cl.Client().Group(names, redlock.WithFair(fair))
 					wg.Go(func() {
-						for range 50 {
+						for range locktest.Size(50, 5) {
 							x.use(t.Context(), g, i, ms)
 						}
 					})
 				}
 				wg.Wait()
 				if d := time.Since(start); d > 6*time.Second {
-					t.Errorf("200 holds of 1 ms took %v", d)
+					t.Errorf("the holds of 1 ms took %v", d)
 				}
 				cl.WantNoLeaks(11 * time.Second)
 			})

@@ -58,7 +58,8 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 
 // The burst exceeds what the nodes can serve within the node timeout. Callers queue, and held leases stay alive.
 func TestLoad_BurstFailsNoCaller(t *testing.T) {
-	callers := locktest.Size(2000, 1300)
+	locktest.SkipIfShort(t)
+	const callers = 2000
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithTTL(time.Second))
 		held := locktest.Acquire(t, c.Mutex("held", redlock.WithAutoExtend(true)))
@@ -84,6 +85,7 @@ func TestLoad_BurstFailsNoCaller(t *testing.T) {
 }
 
 func TestLoad_QueuedCallerHonorsContext(t *testing.T) {
+	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		c.Throttle(time.Millisecond)

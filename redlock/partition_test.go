@@ -64,6 +64,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 
 // I6: a faulty minority slows no handoff, during or after the fault.
 func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	faults := map[string]struct {
 		start, end func(cl *locktest.Cluster, i int, all []*locktest.Client)
@@ -118,7 +119,7 @@ func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
 					}
 				}
 				race("before", 2*ms)
-				for i := range locktest.Cases(cl.Majority()...) {
+				for i := range cl.Majority() {
 					fault.start(cl, i, clients)
 					race("during", 20*ms)
 					fault.end(cl, i, clients)
@@ -241,7 +242,7 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 					sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
 					var wg sync.WaitGroup
 					start := time.Now()
-					for i := range 24 {
+					for i := range locktest.Size(24, 8) {
 						c := cl.Client()
 						for j := range n / 2 {
 							c.Links[(i+j)%n].Inject(f)

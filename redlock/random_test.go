@@ -21,10 +21,11 @@ import (
 
 // I1, I3 and I7 hold while one random node at a time fails, and no keys leak.
 func TestRandomFaults_AllPrimitives(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
-	length := locktest.Size(20*time.Second, 4*time.Second)
+	const length = 20 * time.Second
 	for name, h := range primitives {
-		for _, nodes := range locktest.Cases(3, 5) {
+		for _, nodes := range []int{3, 5} {
 			t.Run(fmt.Sprint(name, ", ", nodes, " nodes"), func(t *testing.T) {
 				seed := rand.Uint64()
 				locktest.Run(t, nodes, func(t *testing.T, cl *locktest.Cluster) {

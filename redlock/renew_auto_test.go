@@ -365,6 +365,7 @@ func TestAutoExtend_NoHeadOfLineBlocking(t *testing.T) {
 
 // Many leases are extended while a master hangs.
 func TestAutoExtend_BoundsGoroutines(t *testing.T) {
+	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithAutoExtend(true), redlock.WithTTL(time.Minute))
 		var held []*redlock.Lease

@@ -114,6 +114,7 @@ func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 
 // Readers stay blocked until the last of two waiting writers has left the queue.
 func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
+	readers := locktest.Size(20, 2)
 	for name, end := range map[string]func(c *locktest.Client, cancel func()){
 		"canceled": func(_ *locktest.Client, cancel func()) { cancel() },
 		"closed":   func(c *locktest.Client, _ func()) { _ = c.Close() },
@@ -138,8 +139,8 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 						})
 						time.Sleep(20 * ms)
 					}
-					in := make(chan *redlock.Lease, 20)
-					for range 20 {
+					in := make(chan *redlock.Lease, readers)
+					for range readers {
 						c := cl.Client()
 						wg.Go(func() { in <- locktest.Acquire(t, c.RWMutex("a").Reader()) })
 						time.Sleep(ms)
@@ -151,13 +152,13 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 					}
 					end(writers[1-first], cancels[1-first])
 					time.Sleep(4 * time.Second) // just over the heartbeat TTL
-					if len(in) != 20 {
-						t.Errorf("%d of 20 readers acquired within 4 s of the last writer leaving", len(in))
+					if len(in) != readers {
+						t.Errorf("only %d readers acquired within 4 s of the last writer leaving", len(in))
 					}
 					stop()
 					locktest.Release(t, reader)
 					wg.Wait()
-					for range 20 {
+					for range readers {
 						locktest.Release(t, <-in)
 					}
 					cl.WantNoLeaks(4 * time.Second)

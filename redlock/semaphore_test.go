@@ -29,7 +29,7 @@ func TestSemaphore_FIFO(t *testing.T) {
 					for i := range 12 {
 						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-6)*time.Hour)))
 					}
-					hold, waiters := time.Duration(permits)*10*ms, 150+permits
+					hold, waiters := time.Duration(permits)*10*ms, locktest.Size(150, 30)+permits
 					start := time.Now()
 					var wg sync.WaitGroup
 					for i := range waiters {
@@ -53,6 +53,7 @@ func TestSemaphore_FIFO(t *testing.T) {
 
 // One master is down, another is slow, and some waiters cancel.
 func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
+	locktest.SkipIfShort(t)
 	for name, fault := range map[string]func(cl *locktest.Cluster){
 		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
 		"frozen":  func(cl *locktest.Cluster) { cl.Nodes[0].Freeze() },
@@ -204,6 +205,7 @@ func TestSemaphore_CostIndependentOfLimit(t *testing.T) {
 
 func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
+	total := locktest.Size(60, 8)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		chk := locktest.NewChecker(t, 0)
 		var wg, waiters sync.WaitGroup
@@ -212,9 +214,9 @@ func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 		for range 3 {
 			holders = append(holders, locktest.Acquire(t, cl.Client().Semaphore("a", 3, redlock.WithTTL(time.Hour))))
 		}
-		waiting := 60
+		waiting := total
 		var mu sync.Mutex
-		for i := range 60 {
+		for i := range total {
 			c := cl.Client()
 			waiters.Go(func() {
 				l := locktest.Acquire(t, c.Semaphore("a", 3))
@@ -252,7 +254,7 @@ func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
 		waiters.Wait()
 		cancel()
 		wg.Wait()
-		chk.WantOrder(60)
+		chk.WantOrder(total)
 	})
 }
 

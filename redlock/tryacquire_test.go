@@ -33,7 +33,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 		for _, tt := range []struct {
 			masters, hung, callers int
 			roundTrip              time.Duration
-		}{{2, 0, 2, 2 * ms}, {3, 1, 2, 2 * ms}, {4, 1, 3, 2 * ms}, {5, 2, 3, 2 * ms}, {3, 1, 2, 80 * ms}, {3, 1, 50, 20 * ms}} {
+		}{{2, 0, 2, 2 * ms}, {3, 1, 2, 2 * ms}, {4, 1, 3, 2 * ms}, {5, 2, 3, 2 * ms}, {3, 1, 2, 80 * ms}, {3, 1, locktest.Size(50, 5), 20 * ms}} {
 			t.Run(fmt.Sprint(name, tt), func(t *testing.T) {
 				locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
 					healthy := tt.masters - tt.hung

@@ -195,6 +195,7 @@ func TestWaiters_CloseDequeuesAndWakesNext(t *testing.T) {
 }
 
 func TestWaiters_ShareHeartbeatsAndKeepOrder(t *testing.T) {
+	locktest.SkipIfShort(t)
 	for name, lock := range map[string]func(c *locktest.Client) redlock.Locker{
 		"fair group": func(c *locktest.Client) redlock.Locker { return c.Group([]string{"a", "b"}, redlock.WithFair(true)) },
 		"semaphore":  func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1) },
@@ -248,6 +249,7 @@ func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
 }
 
 func TestWaiters_ParkedOnesDequeueWithoutQuorum(t *testing.T) {
+	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c, observer := cl.Client(), cl.Client().Semaphore("a", 1)
 		locktest.Acquire(t, observer)
@@ -449,7 +451,7 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 				locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(5*time.Second))) // never released
 				chk := locktest.NewChecker(t, 0)
 				var wg sync.WaitGroup
-				for i := range 8 {
+				for i := range locktest.Size(8, 3) {
 					c := cl.Client()
 					wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, ms) })
 					time.Sleep(10 * ms)
@@ -470,7 +472,7 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 					t.Errorf("first grant %v after the outage", d)
 				}
 				if d := time.Since(start); d > 12*time.Second {
-					t.Errorf("8 holds of 1 ms were done %v after the outage", d)
+					t.Errorf("the holds of 1 ms were done %v after the outage", d)
 				}
 				cl.WantNoLeaks(11 * time.Second)
 			})

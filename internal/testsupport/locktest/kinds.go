@@ -32,7 +32,7 @@ var FairKinds = []string{"fair", "fair group", "one permit", "writer"}
 // ConflictingPairs returns pairs of mutually exclusive locks, fewer with -short.
 func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Option) redlock.Locker {
 	pairs := map[string][2]Factory{}
-	for _, kind := range selectedKinds() {
+	for _, kind := range SelectedKinds() {
 		newLock := ExclusiveKinds[kind]
 		pairs[kind] = [2]Factory{newLock, newLock}
 	}
@@ -45,7 +45,7 @@ func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Optio
 // RunEachKind calls [Run] in a parallel subtest for each of [ExclusiveKinds], or for two with -short.
 func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
 	t.Helper()
-	for _, kind := range selectedKinds() {
+	for _, kind := range SelectedKinds() {
 		t.Run(kind+strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
 			Run(t, n, func(t *testing.T, cl *Cluster) { f(t, cl, ExclusiveKinds[kind]) })
@@ -53,7 +53,7 @@ func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock 
 	}
 }
 
-// selectedKinds returns the keys of [ExclusiveKinds]. With -short, one unfair and one fair kind stand for all.
-func selectedKinds() []string {
+// SelectedKinds returns the keys of [ExclusiveKinds]. With -short, one unfair and one fair kind stand for all.
+func SelectedKinds() []string {
 	return Size(slices.Sorted(maps.Keys(ExclusiveKinds)), []string{"mutex", "one permit"})
 }

@@ -1,7 +1,7 @@
 // Command mutants runs the mutation tests. It injects one bug at a time through a build overlay and runs the test or
 // the simulated schedules that must detect it. It must be run from the module root.
 //
-// It exits with status 1 if a mutant survives or if an entry of table.go no longer matches the source.
+// It exits with status 1 if a mutant survives or no longer matches the source.
 package main
 
 import (
@@ -39,7 +39,7 @@ func schedules(n int) detector { return detector{schedules: n} }
 
 func schedulesOf(kind string, n int) detector { return detector{schedules: n, kind: kind} }
 
-func test(pkg, name string) detector { return detector{pkg: pkg, pattern: "^" + name + "$"} }
+func test(dir, name string) detector { return detector{pkg: "./" + dir, pattern: "^" + name + "$"} }
 
 // String describes the detector for the report.
 func (d detector) String() string {
@@ -79,7 +79,7 @@ func main() {
 			survivors++
 			found = fmt.Sprintf("NOT FOUND by %v", m.detector)
 		}
-		fmt.Printf("%-62s %s (%.0f s)\n", m.name, found, time.Since(start).Seconds())
+		fmt.Printf("%-64s %s (%.0f s)\n", m.name, found, time.Since(start).Seconds())
 	}
 	if survivors > 0 {
 		fmt.Fprintf(os.Stderr, "%d faults were not found\n", survivors)
@@ -104,7 +104,8 @@ func (m mutant) run(seed uint64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := exec.Command("go", append([]string{"test", "-overlay", overlay}, m.detector.args(seed)...)...).CombinedOutput()
+	args := []string{"test", "-vet=off", "-failfast", "-ldflags=-s -w", "-overlay", overlay}
+	out, err := exec.Command("go", append(args, m.detector.args(seed)...)...).CombinedOutput()
 	if err == nil {
 		if bytes.Contains(out, []byte("no tests to run")) {
 			return "", fmt.Errorf("there is no %v", m.detector)
@@ -131,7 +132,7 @@ func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 		return "", err
 	}
 	if n := strings.Count(string(source), m.old); n != 1 {
-		return "", fmt.Errorf("%s has this text %d times, not once: update the mutant in table.go\n%s", m.file, n, m.old)
+		return "", fmt.Errorf("%s has this text %d times, not once: update the mutant\n%s", m.file, n, m.old)
 	}
 	mutated, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	path, err := filepath.Abs(m.file)

@@ -12,7 +12,7 @@ var restartMutants = []mutant{
 		"if micros - start < -MAX_SKEW_MICROS then", "if false then",
 		test(redlock, "TestQuarantine_IgnoresMasterClockSteps")},
 	{"quarantine: an extension does not advance the horizon", lua + "mutex/extend.lua",
-		"  extendHorizon(", "  local _ = (",
+		"if lifetime then", "if false then",
 		test(redlock, "TestQuarantine_CoversExtension")},
 	{"quarantine: one informed node too few suffices", quorum + "quarantine_length.go",
 		"informed >= min", "informed+1 >= min",

@@ -8,22 +8,22 @@ groups:
         annotations:
           summary: The Redis master {{ $labels.redlock_node }} does not answer {{ $labels.instance }}.
           description: >-
-            Locks still work, but the next master that fails may stop them. Run "redlock doctor" where the process runs: it says what is
-            wrong. Then repair the master. If the doctor finds nothing, the alert ends with the next lock that the process takes.
+            Locks stay available while the other masters form a quorum. Run "redlock doctor" on the affected host for
+            the cause. If it finds none, the alert clears with the next lock that the process acquires.
 
       - alert: RedlockNoQuorum
         expr: redlock_quorum_missing > 0
         for: 1m
         annotations:
-          summary: Nobody can get a lock in {{ $labels.instance }}.
+          summary: No lock can be acquired in {{ $labels.instance }}.
           description: >-
-            Too few Redis masters vote. Run "redlock doctor" where the process runs: it says why each of them does not. Then repair them.
-            If the doctor finds nothing, the alert ends with the next lock that the process takes.
+            Too few Redis masters vote. Run "redlock doctor" on the affected host for the causes. If it finds none, the
+            alert clears with the next lock that the process acquires.
 
       - alert: RedlockLeaseLost
         expr: increase(redlock_lease_lost_total[5m]) > 0
         annotations:
-          summary: A lock was lost in {{ $labels.instance }} while somebody worked under it.
+          summary: A lock was lost in {{ $labels.instance }} while in use.
           description: >-
-            Look for "lease lost" in the log of the process: the line names the lock and the reason. If the masters are well, look for long
-            pauses of the process, or choose a longer TTL.
+            The log line "lease lost" names the lock and the cause. If the masters are healthy, look for long process
+            pauses, or increase the TTL.

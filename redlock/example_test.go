@@ -170,7 +170,7 @@ func ExampleMutex_Acquire() {
 		panic(err)
 	}
 	defer func() { _ = held.Release(ctx) }()
-	_, err = client.Mutex("seat:A1", redlock.WithWait(20*time.Millisecond)).Acquire(ctx)
+	_, err = client.Mutex("seat:A1", redlock.WithWait(time.Second)).Acquire(ctx)
 	fmt.Println("contended:", errors.Is(err, redlock.ErrNotAcquired))
 	fmt.Println("timed out:", errors.Is(err, redlock.ErrWaitExpired))
 	fmt.Println("outage:", errors.Is(err, redlock.ErrNoQuorum))
@@ -188,21 +188,21 @@ func ExampleLease() {
 	defer client.Close()
 	ctx := context.Background()
 
-	lease, err := client.Mutex("export", redlock.WithTTL(time.Second)).Acquire(ctx)
+	lease, err := client.Mutex("export", redlock.WithTTL(time.Minute)).Acquire(ctx)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("about a second:", lease.Validity().Round(100*time.Millisecond))
-	if err := lease.Extend(ctx, time.Minute); err != nil {
+	fmt.Println("valid for about", lease.Validity().Round(time.Minute))
+	if err := lease.Extend(ctx, 5*time.Minute); err != nil {
 		panic(err)
 	}
-	fmt.Println("about a minute:", lease.Validity().Round(time.Second))
+	fmt.Println("now for about", lease.Validity().Round(time.Minute))
 	_ = lease.Release(ctx)
 	<-lease.Context().Done()
 	fmt.Println(errors.Is(context.Cause(lease.Context()), redlock.ErrReleased), lease.Validity())
 	// Prints:
-	// about a second: 1s
-	// about a minute: 59s
+	// valid for about 1m0s
+	// now for about 5m0s
 	// true 0s
 }
 

@@ -23,12 +23,11 @@ func (tb *table) add(fault, primitive string, s spread, p promise) {
 	tb.cells[fault+primitive+s.String()] = p
 }
 
-const preface = `# What faults of masters do to locks
+const preface = `# Fault matrix
 
-Written by ` + "`make soak`" + `, which gives every fault to real masters while a lock of every kind is held, and then tries to get
-a new one. Under a minority fault, two clients also compete for a free lock, and exactly one must get it.
-"2 of 5" means that two of five masters have the fault. When it has passed, everything works again; a master that may have
-forgotten locks does not vote before these have ended.
+` + "`make soak`" + ` generates this page. It injects each fault into real masters while a lock of every kind is held, then tries
+to acquire a new one. Under a minority fault, two clients also compete for a free lock, and exactly one must get it.
+"2 of 5" means that two of five masters are affected. Locking resumes after the fault ends and any quarantine expires.
 
 `
 

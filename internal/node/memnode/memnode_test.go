@@ -25,12 +25,12 @@ func scaled(n int) int {
 }
 
 func TestConformance_EdgeCases(t *testing.T) {
-	nodetest.Table(t, memnode.New("m", timeout))
+	nodetest.EdgeCases(t, memnode.New("m", timeout))
 }
 
 func TestConformance_RestartRecord(t *testing.T) {
 	n := memnode.New("m", timeout)
-	nodetest.Memory(t, n, n.Evict)
+	nodetest.Quarantine(t, n, n.Evict)
 }
 
 // Identical masters must give identical replies, or the suite itself is wrong.
@@ -38,7 +38,7 @@ func TestConformance_WithItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := memnode.New("a", timeout), memnode.New("b", timeout)
 		nodetest.Run(t, nodetest.Pair{
-			A: a, B: b, Now: a.Now, Pass: time.Sleep, Forget: func() { a.Wipe(); b.Wipe() },
+			A: a, B: b, Now: a.Now, Advance: time.Sleep, Wipe: func() { a.Wipe(); b.Wipe() },
 			Evict: func(key string) { a.Evict(key); b.Evict(key) },
 		}, 1, scaled(20_000))
 	})
@@ -59,7 +59,7 @@ func acquire(t *testing.T, holder string, ttl time.Duration) *node.Op {
 func TestBatch_MatchesGeneralScripts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := memnode.New("batch", time.Second), memnode.New("alone", time.Second)
-		pair := nodetest.Pair{A: a, B: b, Now: time.Now, Pass: time.Sleep, Forget: func() {
+		pair := nodetest.Pair{A: a, B: b, Now: time.Now, Advance: time.Sleep, Wipe: func() {
 			a.Wipe()
 			b.Wipe()
 		}}

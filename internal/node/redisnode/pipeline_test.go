@@ -158,12 +158,12 @@ func TestConformance_Batches(t *testing.T) {
 	sendAll(p, releaseOf("x"), rollback) // loads the scripts, as a replay would run operations twice
 	nodetest.Batches(t, nodetest.Pair{
 		A: openNode(t, s), B: mem, Now: mem.Now,
-		Pass: func(d time.Duration) {
+		Advance: func(d time.Duration) {
 			mem.ClockStep(d)
 			clock.Set(mem.Now())
 			time.Sleep(min(d, 2*time.Millisecond)) // messages travel in real time
 		},
-		Forget: func() {
+		Wipe: func() {
 			s.DB.Set(t.Context(), "any", "", 0) // flushing an empty server leaves no trace
 			s.DB.FlushAll(t.Context())
 			mem.Wipe()

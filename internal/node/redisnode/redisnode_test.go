@@ -40,12 +40,12 @@ func TestConformance_RandomOperations(t *testing.T) {
 				A:   open(t, s),
 				B:   mem,
 				Now: mem.Now,
-				Pass: func(d time.Duration) {
+				Advance: func(d time.Duration) {
 					mem.ClockStep(d)
 					clock.Set(mem.Now())
 					time.Sleep(min(d, 2*time.Millisecond)) // for messages, which travel in real time
 				},
-				Forget: func() {
+				Wipe: func() {
 					s.DB.Set(context.Background(), "any", "", 0) // flushing an empty server leaves no trace
 					s.DB.FlushAll(context.Background())
 					mem.Wipe()
@@ -60,10 +60,10 @@ func TestConformance_RandomOperations(t *testing.T) {
 }
 
 func TestConformance_EdgeCases(t *testing.T) {
-	nodetest.Table(t, open(t, redistest.Start(t, 1)[0]))
+	nodetest.EdgeCases(t, open(t, redistest.Start(t, 1)[0]))
 }
 
 func TestConformance_RestartRecord(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
-	nodetest.Memory(t, open(t, s), func(key string) { s.DB.Del(context.Background(), key) })
+	nodetest.Quarantine(t, open(t, s), func(key string) { s.DB.Del(context.Background(), key) })
 }

@@ -16,7 +16,7 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 	s := newSequence(seed)
 	for step := range steps {
 		if step%100 == 0 {
-			p.Forget()
+			p.Wipe()
 		}
 		if step%100 == 0 || step%100 == 10 { // begins a quarantine, and ends it
 			for i, n := range []node.Node{p.A, p.B} {
@@ -39,7 +39,7 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 		}
 		compareWakeups(t, p, a, b)
 		if s.rng.IntN(4) == 0 {
-			p.Pass(pick(s.rng, s.timeStep(), 2*longTTL))
+			p.Advance(pick(s.rng, s.timeStep(), 2*longTTL))
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Table checks the votes of n on a fixed sequence of edge cases that random operations rarely reach.
-func Table(t *testing.T, n node.Node) {
+// EdgeCases checks the votes of n on a fixed sequence of edge cases that random operations rarely reach.
+func EdgeCases(t *testing.T, n node.Node) {
 	t.Helper()
 	keys, err := node.NewKeys("table", "x")
 	if err != nil {

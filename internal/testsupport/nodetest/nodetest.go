@@ -46,15 +46,15 @@ func (w voteChan) Reply(c *node.Call) {
 	w <- v
 }
 
-// A Pair is two nodes that must behave identically. Their clocks agree and advance only in Pass.
+// A Pair is two nodes that must behave identically. Their clocks agree and advance only in Advance.
 type Pair struct {
 	A, B node.Node
 	// Now returns the time on the nodes' clocks.
 	Now func() time.Time
-	// Pass advances both clocks.
-	Pass func(d time.Duration)
-	// Forget deletes all keys from both nodes.
-	Forget func()
+	// Advance advances both clocks.
+	Advance func(d time.Duration)
+	// Wipe deletes all keys from both nodes.
+	Wipe func()
 	// Evict deletes one key from both nodes.
 	Evict func(key string)
 }
@@ -70,7 +70,7 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 	t.Logf("seed %d", seed)
 	a, b := listen(t, p.A), listen(t, p.B)
 	s := newSequence(seed)
-	p.Forget()                  // unused nodes would report their uptimes, which differ
+	p.Wipe()                    // unused nodes would report their uptimes, which differ
 	first := s.checkOp(p.Now()) // like every client
 	Ask(p.A, first)
 	Ask(p.B, first)
@@ -78,14 +78,14 @@ func Run(t *testing.T, p Pair, seed uint64, steps int) {
 	for step := range steps {
 		switch n := s.rng.IntN(100); {
 		case n == 0:
-			p.Forget()
+			p.Wipe()
 			continue
 		case n == 1:
 			p.Evict(s.anyKey())
 			continue
 		case n < 7:
 			compareWakeups(t, p, a, b)
-			p.Pass(s.timeStep())
+			p.Advance(s.timeStep())
 			continue
 		}
 		op := s.nextOp(p.Now())
@@ -181,7 +181,7 @@ func compareWakeups(t *testing.T, p Pair, a, b *inbox) {
 			b.drop(heard)
 			return
 		}
-		p.Pass(2 * time.Millisecond)
+		p.Advance(2 * time.Millisecond)
 	}
 	t.Fatalf("the wake-ups differ\n%v: %q\n%v: %q", p.A, a.snapshot(), p.B, b.snapshot())
 }

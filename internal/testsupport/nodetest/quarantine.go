@@ -8,8 +8,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Memory checks the quarantine of a node that may have lost locks. The evict function must delete a key from n.
-func Memory(t *testing.T, n node.Node, evict func(key string)) {
+// Quarantine checks the quarantine of a node that may have lost locks. The evict function must delete a key from n.
+func Quarantine(t *testing.T, n node.Node, evict func(key string)) {
 	t.Helper()
 	guard := node.NewRestartGuard("memory", longTTL)
 	keys, err := node.NewKeys("memory", "x")

@@ -185,7 +185,7 @@ func (s *sequence) anyKey() string {
 }
 
 // observeVote tracks ticket numbers and keeps tokens near the fencing counters. Tokens stay a second away, because two
-// nodes do not read their clocks in the same microsecond; Table covers the exact boundary.
+// nodes do not read their clocks in the same microsecond; EdgeCases covers the exact boundary.
 func (s *sequence) observeVote(op *node.Op, v node.Vote) {
 	s.token = max(s.token, v.Number)
 	if v.Ticket > 0 {

@@ -99,7 +99,7 @@ func (s *Scheduler[T]) Close() []T {
 
 // resetTimer sets the timer for the earliest entry, which must exist. The caller holds mu.
 func (s *Scheduler[T]) resetTimer() {
-	wait := max(0, min(suspendCheck, time.Until(s.entries[0].due)))
+	wait := drift.TimerDelay(min(suspendCheck, time.Until(s.entries[0].due)))
 	s.firesAt = time.Now().Add(wait)
 	if s.timer == nil {
 		s.timer = time.AfterFunc(wait, s.fire)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
 
@@ -121,10 +122,10 @@ func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	if r.isDecided() {
 		return r.result() // no timer needed
 	}
-	timer := r.engine.getTimer(timeout - r.elapsed)
+	timer := r.engine.getTimer(drift.TimerDelay(timeout - r.elapsed))
 	defer r.engine.putTimer(timer)
 	if r.awaitDecision(ctx, timer) && r.isConnecting() {
-		timer.Reset(connectTimeoutFactor*timeout - max(timeout, r.elapsed))
+		timer.Reset(drift.TimerDelay(connectTimeoutFactor*timeout - max(timeout, r.elapsed)))
 		r.awaitDecision(ctx, timer)
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
 )
@@ -135,11 +136,11 @@ func (w *Waiter) sleep(ctx context.Context, retryAt time.Time) event {
 	poll := w.wakeup.poll
 	switch {
 	case !w.enqueued:
-		timer = time.After(time.Until(retryAt))
+		timer = time.After(drift.TimerDelay(time.Until(retryAt)))
 	case w.park():
 		poll, promoted = nil, w.entry.promoted
 	default:
-		timer = time.After(min(time.Until(retryAt), heartbeatInterval-time.Since(w.renewed)))
+		timer = time.After(drift.TimerDelay(min(time.Until(retryAt), heartbeatInterval-time.Since(w.renewed))))
 	}
 	for {
 		select {
@@ -151,7 +152,7 @@ func (w *Waiter) sleep(ctx context.Context, retryAt time.Time) event {
 		case <-timer:
 			return timerFired
 		case delay := <-promoted:
-			promoted, timer = nil, time.After(delay)
+			promoted, timer = nil, time.After(drift.TimerDelay(delay))
 		case <-ctx.Done():
 			return canceled
 		case <-w.manager.config.Closed:

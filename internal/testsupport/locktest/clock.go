@@ -64,6 +64,6 @@ func WantElapsed(t testing.TB, want time.Duration, f func()) {
 func Sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-time.After(d):
+	case <-time.After(drift.TimerDelay(d)):
 	}
 }

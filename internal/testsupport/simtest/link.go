@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
 )
@@ -73,7 +74,7 @@ func (l *link) startBatch() {
 	l.batches++
 	b := &batch{link: l, seed: mix(l.net.plan.Seed, uint64(l.client), uint64(l.node), l.batches)}
 	b.drawDelivery()
-	time.AfterFunc(b.queued, b.send)
+	time.AfterFunc(drift.TimerDelay(b.queued), b.send)
 }
 
 type queuedCall struct {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
 )
@@ -44,7 +45,7 @@ func newNetwork(p *Plan, history *History) *network {
 	}
 	for _, f := range p.Faults {
 		if f.Kind == Stop || f.Kind == Wipe {
-			time.AfterFunc(f.At, func() { n.kill(f) })
+			time.AfterFunc(drift.TimerDelay(f.At), func() { n.kill(f) })
 			time.AfterFunc(f.At+f.For, func() { n.restart(f) })
 		}
 	}

@@ -103,8 +103,15 @@ func heldLocks(locks []lockStatus) (all []heldLock) {
 }
 
 func (h heldLock) String() string {
-	return fmt.Sprintf("%s holds the %s %q on %d of %d masters. It has held it for %s, and has another %s.",
-		formatHolder(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), formatAge(h.Since), formatTTL(h.TTL))
+	age, ttl := "", "no expiry"
+	if !h.Since.IsZero() { // unknown for the locks of other libraries
+		age = "has held it for " + formatAge(h.Since) + ", and "
+	}
+	if h.TTL >= 0 {
+		ttl = "another " + formatDuration(h.TTL)
+	}
+	return fmt.Sprintf("%s holds the %s %q on %d of %d masters. It %shas %s.",
+		formatHolder(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), age, ttl)
 }
 
 // selectHolder returns the holder that --holder identifies, or the only holder if the flag is absent.

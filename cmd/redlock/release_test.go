@@ -62,3 +62,11 @@ func TestRelease_AsksForConfirmation(t *testing.T) {
 		}
 	}
 }
+
+func TestRelease_ForeignLockWithoutTTL(t *testing.T) {
+	servers, _ := startMasters(t)
+	for _, s := range servers {
+		s.DB.Set(t.Context(), "lock:job", "foreign", 0)
+	}
+	expectOutput(t, 0, `on 3 of 3 masters\. It has no expiry\.\nThe lock is released`, "release", "--yes", "job")
+}

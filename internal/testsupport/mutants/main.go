@@ -18,6 +18,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/yuin/gopher-lua/parse"
 )
 
 // A mutant is a deliberate bug, expressed as a text replacement.
@@ -134,6 +136,12 @@ func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 	if n := strings.Count(string(source), m.old); n != 1 {
 		return "", fmt.Errorf("%s has this text %d times, not once: update the mutant\n%s", m.file, n, m.old)
 	}
+	text := strings.Replace(string(source), m.old, m.new, 1)
+	if filepath.Ext(m.file) == ".lua" { // a syntax error would fail any test, and pass for a detection
+		if _, err := parse.Parse(strings.NewReader(text), m.file); err != nil {
+			return "", err
+		}
+	}
 	mutated, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	path, err := filepath.Abs(m.file)
 	if err != nil {
@@ -144,7 +152,7 @@ func (m mutant) writeOverlay(dir string) (overlay string, err error) {
 		return "", err
 	}
 	return overlay, errors.Join(
-		os.WriteFile(mutated, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600),
+		os.WriteFile(mutated, []byte(text), 0o600),
 		os.WriteFile(overlay, replace, 0o600),
 	)
 }

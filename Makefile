@@ -67,12 +67,12 @@ nightly: ## Run the long checks: servers, mutants, sim, soak and fuzz
 	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 servers mutants sim soak fuzz
 
 .PHONY: stress
-stress: ## Run the short tests 50 times (STRESSCOUNT, TESTFLAGS)
-	@go test $(RACE) -shuffle=on -short -count=$(STRESSCOUNT) $(TESTFLAGS) ./...
+stress: ## Run the short tests 50 times, with new seeds (STRESSCOUNT, TESTFLAGS)
+	@REDLOCK_SEED=random go test $(RACE) -shuffle=on -short -count=$(STRESSCOUNT) $(TESTFLAGS) ./...
 
 .PHONY: soak
 soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in every way. Writes docs/faults.md
-	@export REDLOCK_SOAK=$(SOAK)
+	@export REDLOCK_SOAK=$(SOAK) REDLOCK_SEED=random
 	go test $(RACE) -v -timeout 0 -parallel 1 -run 'RandomFaults_RealMasters' ./redlock
 	go test -count 20 -run 'Watchdog_KillsBeforeExpiry' ./cmd/redlock
 	cd integration

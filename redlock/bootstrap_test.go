@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -21,11 +21,12 @@ func TestBootstrap_ConcurrentClients(t *testing.T) {
 					for _, m := range cl.Nodes {
 						m.Wipe()
 					}
+					rnd := randtest.New(t)
 					var wg sync.WaitGroup
 					for i := range locktest.Size(40, 10) {
 						c := cl.Client()
 						for _, link := range c.Links {
-							d := rand.N(far + 1)
+							d := time.Duration(rnd.Int64N(int64(far) + 1))
 							link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 						}
 						wg.Go(func() {

@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -73,13 +73,14 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 				}
 			})
 		}
+		rnd := randtest.New(t)
 		for ctx.Err() == nil {
 			time.Sleep(20 * ms)
 			kinds := slices.DeleteFunc(queueKeySuffixes(cl.Nodes[:1]), func(k string) bool {
 				return !strings.Contains(k, ":line") && !strings.Contains(k, ":seats")
 			})
 			if len(kinds) > 0 {
-				locktest.Evict(cl.Nodes[:1], kinds[rand.IntN(len(kinds))])
+				locktest.Evict(cl.Nodes[:1], kinds[rnd.IntN(len(kinds))])
 			}
 		}
 		wg.Wait()

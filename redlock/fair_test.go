@@ -10,6 +10,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -23,7 +24,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 		"wiped":   func(cl *locktest.Cluster) { time.AfterFunc(time.Second, cl.Nodes[2].Wipe) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := randtest.Seed(t)
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
 				x := newGroupChecker(t, seed, "a", "b", "c", "d")
@@ -289,7 +290,7 @@ func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 	for _, n := range locktest.Cases(3, 5) {
 		for _, kind := range locktest.Cases(locktest.FairKinds...) {
 			t.Run(fmt.Sprint(n, kind), func(t *testing.T) {
-				seed := rand.Uint64()
+				seed := randtest.Seed(t)
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 					cl.Options = locktest.Unguarded
 					l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
@@ -322,7 +323,7 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 	waiters := locktest.Size(150, 30)
 	for _, kind := range locktest.Cases(locktest.FairKinds...) {
 		t.Run(kind, func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := randtest.Seed(t)
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				var mu sync.Mutex
 				rnd := rand.New(rand.NewPCG(seed, 1))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -154,8 +155,9 @@ func TestLease_ValidityNeverExceedsQuorumTTL(t *testing.T) {
 
 // I4 under latency, lost replies, and manual and automatic extensions.
 func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
+	seeds := randtest.New(t)
 	for range locktest.Size(20, 2) {
-		seed := rand.Uint64()
+		seed := seeds.Uint64()
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(seed, 6))
 			c := cl.Client(redlock.WithTTL(time.Second), redlock.WithAutoExtend(true))

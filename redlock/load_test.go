@@ -12,6 +12,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -132,7 +133,7 @@ func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
 	t.Parallel()
 	for _, n := range locktest.Cases(3, 5) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := randtest.Seed(t)
 			locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 				cl.Options = locktest.MaxTTL(2 * time.Second)
 				sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)

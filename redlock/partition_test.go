@@ -11,6 +11,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -237,7 +238,7 @@ func TestPartition_AsymmetricSharedLocks(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
 				t.Parallel()
-				seed := rand.Uint64()
+				seed := randtest.Seed(t)
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 					sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
 					var wg sync.WaitGroup

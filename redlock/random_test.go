@@ -15,6 +15,7 @@ import (
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -27,7 +28,7 @@ func TestRandomFaults_AllPrimitives(t *testing.T) {
 	for name, h := range primitives {
 		for _, nodes := range []int{3, 5} {
 			t.Run(fmt.Sprint(name, ", ", nodes, " nodes"), func(t *testing.T) {
-				seed := rand.Uint64()
+				seed := randtest.Seed(t)
 				locktest.Run(t, nodes, func(t *testing.T, cl *locktest.Cluster) {
 					cl.Options = locktest.MaxTTL(longestTTL)
 					c := &invariantChecker{
@@ -319,7 +320,7 @@ func footprint() (memory uint64, goroutines int) {
 // contend lets two workers of each client contend for d, while masters fail.
 func contend(t *testing.T, p primitive, d time.Duration, n int) {
 	t.Helper()
-	seed := rand.Uint64()
+	seed := randtest.Seed(t)
 	servers := redistest.Start(t, 3)
 	c := &invariantChecker{
 		t: t, seed: seed, maxHolders: p.maxHolders, ordered: p.ordered, maxHold: 20 * time.Millisecond,

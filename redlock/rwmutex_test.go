@@ -10,6 +10,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -20,7 +21,7 @@ func TestRWMutex_FIFO(t *testing.T) {
 	for _, n := range locktest.Cases(3, 5) {
 		for _, down := range locktest.Cases(0, n/2) {
 			t.Run(fmt.Sprint(n, " nodes ", down, " down"), func(t *testing.T) {
-				seed := rand.Uint64()
+				seed := randtest.Seed(t)
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 					rnd := rand.New(rand.NewPCG(seed, 1))
 					l := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Hour)).Writer())

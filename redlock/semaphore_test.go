@@ -13,6 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -60,7 +61,7 @@ func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
 		"slow":    func(cl *locktest.Cluster) { cl.Nodes[2].Delay(locktest.NodeTimeout * 9 / 10) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := randtest.Seed(t)
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
 				fault(cl)
@@ -138,7 +139,7 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 	for _, test := range []struct{ n, down, permits int }{{3, 0, 64}, {3, 1, 64}, {5, 2, 64}, {5, 0, 1}, {3, 1, 2}} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := randtest.Seed(t)
 			locktest.Run(t, test.n, func(t *testing.T, cl *locktest.Cluster) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
 				for _, n := range cl.Nodes {
@@ -286,7 +287,7 @@ func TestSemaphore_MixedLimitsLoseNoWakeup(t *testing.T) {
 
 func TestSemaphore_CallerUsesOwnLimit(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := randtest.Seed(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		chk := locktest.NewChecker(t, seed)
 		var wg sync.WaitGroup

@@ -11,6 +11,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -369,7 +370,7 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 			}
 		})
 	}
-	stop := rotateQuorums(servers)
+	stop := rotateQuorums(servers, randtest.New(t))
 	wg.Wait()
 	stop()
 	if k.n != 8*turns {
@@ -421,19 +422,19 @@ func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
 }
 
 // rotateQuorums makes a different master fail every few milliseconds.
-func rotateQuorums(servers []*redistest.Server) (stop func()) {
+func rotateQuorums(servers []*redistest.Server, rnd *rand.Rand) (stop func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
 		for {
-			s := servers[rand.IntN(len(servers))]
+			s := servers[rnd.IntN(len(servers))]
 			s.Freeze()
-			time.Sleep(rand.N(5 * time.Millisecond))
+			time.Sleep(time.Duration(rnd.Int64N(int64(5 * ms))))
 			s.Thaw()
 			select {
 			case <-done:
 				return
-			case <-time.After(rand.N(5 * time.Millisecond)):
+			case <-time.After(time.Duration(rnd.Int64N(int64(5 * ms)))):
 			}
 		}
 	}()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -30,11 +30,11 @@ func TestWaiters_Resubscribe(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 3)
 			ctx, cancel := context.WithCancel(t.Context())
-			killed := make(chan struct{})
+			killed, rnd := make(chan struct{}), randtest.New(t)
 			go func() {
 				defer close(killed)
 				for ctx.Err() == nil {
-					time.Sleep(rand.N(100 * ms))
+					time.Sleep(time.Duration(rnd.IntN(100)) * ms)
 					for _, s := range servers {
 						s.DB.ClientKillByFilter(ctx, "TYPE", "pubsub")
 					}

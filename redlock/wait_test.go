@@ -10,6 +10,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -87,7 +88,7 @@ func TestWaiters_SurviveTotalDataLoss(t *testing.T) {
 // Waiters cancel at random times, often just as they are woken. The others must not lose a wakeup.
 func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := randtest.Seed(t)
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		chk := locktest.NewChecker(t, seed)

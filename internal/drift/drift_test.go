@@ -42,11 +42,12 @@ func TestValidity_NoneAfterTTL(t *testing.T) {
 // The lease ends before a node frees the lock, even if the node's clock is fast by the drift factor (I4).
 func TestValidity_EndsBeforeNodeExpiry(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
+	below := drift.Rand(rng.Int64N).Below
 	for range 100_000 {
-		ttl := 10*time.Millisecond + rand.N(time.Hour)
+		ttl := 10*time.Millisecond + below(time.Hour)
 		factor := rng.Float64() * 0.1
-		sent := rand.N(ttl)              // from t0 until the node gets the operation
-		round := sent + rand.N(ttl)      // from t0 until the round is won
+		sent := below(ttl)               // from t0 until the node gets the operation
+		round := sent + below(ttl)       // from t0 until the round is won
 		rate := 1 + factor*rng.Float64() // the node's clock is faster than ours by up to the factor
 		granularity := time.Millisecond  // Redis counts whole milliseconds
 		expiry := sent + time.Duration(float64(ttl-granularity)/rate)

@@ -2,7 +2,6 @@ package redisnode_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
+	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -54,7 +54,7 @@ func TestConformance_RandomOperations(t *testing.T) {
 					s.DB.Del(context.Background(), key)
 					mem.Evict(key)
 				},
-			}, rand.Uint64(), 10_000)
+			}, randtest.Seed(t), 10_000)
 		})
 	}
 }

@@ -298,12 +298,16 @@ func TestRetry_MaxDelayDoesNotOverflow(t *testing.T) {
 		c := cl.Client(redlock.WithFair(true), redlock.WithRetry(redlock.RetryPolicy{Delay: redlock.MaxDuration}))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		for range 40 {
-			go func() { _, _ = c.Mutex("a").Acquire(ctx) }()
-			time.Sleep(10 * time.Millisecond)
+		enqueue := func(c *locktest.Client, waiters int) {
+			for range waiters {
+				go func() { _, _ = c.Mutex("a").Acquire(ctx) }()
+				time.Sleep(10 * time.Millisecond)
+			}
 		}
-		if n := len(c.Sent(node.Acquire)); n > 45 {
-			t.Errorf("%d attempts by 40 waiters", n)
+		enqueue(cl.Client(redlock.WithFair(true)), 40)
+		enqueue(c, 8) // further waiters of one client would be parked, without a timer
+		if n := len(c.Sent(node.Acquire)); n != 8 {
+			t.Errorf("%d attempts by 8 waiters", n)
 		}
 	})
 }

@@ -194,6 +194,23 @@ func TestRWMutex_ReadersExpireIndependently(t *testing.T) {
 	})
 }
 
+// The readers share a key, which lives as long as the longest TTL.
+func TestRWMutex_CrashedReaderBlocksOnlyForItsTTL(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		long := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(5*time.Second)).Reader())
+		crashed := cl.Client()
+		locktest.Acquire(t, crashed.RWMutex("a", redlock.WithTTL(time.Second)).Reader())
+		crashed.Inject(locktest.Disconnect)
+		locktest.Release(t, long)
+		writer := cl.Client().RWMutex("a").Writer()
+		_, err := writer.TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		time.Sleep(time.Second + ms)
+		_, err = writer.TryAcquire(t.Context())
+		locktest.WantErr(t, err, nil)
+	})
+}
+
 // Waiting readers acquire right after the downgrade, and the next writer only when all have released.
 func TestDowngrade_AdmitsOnlyReaders(t *testing.T) {
 	for name, fault := range map[string]func(cl *locktest.Cluster, c *locktest.Client){

@@ -23,7 +23,7 @@ var lockMutants = []mutant{
 		schedules(500)},
 	{"quorum: an extension recreates a lost lock", lua + "mutex/extend.lua",
 		"  local other = ", "  redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)\n  local other = ",
-		schedules(5000)},
+		test(redlock, "TestExtend_NoRepairAfterMajorityLoss")},
 	{"quorum: a group checks only its first name", lua + "mutex/acquire.lua",
 		"for i = 1, names do\n    local lock", "for i = 1, 1 do\n    local lock",
 		schedules(100)},
@@ -79,7 +79,7 @@ var lockMutants = []mutant{
 
 	{"rwmutex: expired readers are not removed", lua + "shared/rw.lua",
 		"string.format('(%.0f', now)", "'(0'",
-		schedulesOf("rw", 1000)},
+		test(redlock, "TestRWMutex_CrashedReaderBlocksOnlyForItsTTL")},
 	{"rwmutex: a reader is admitted alongside a writer", lua + "shared/reader.lua",
 		"return checkWriter() or checkCopies(", "return checkCopies(",
 		schedules(100)},

@@ -111,9 +111,10 @@ func (k Keys) For(p Primitive) Keys {
 }
 
 // Tombstone returns the key that blocks delayed calls of a holder after its release or rollback.
-func (k Keys) Tombstone(holder string) (key string) {
-	k.derive(derived{&key, "gone:" + holder})
-	return key
+func (k Keys) Tombstone(holder string) string {
+	var b strings.Builder
+	b.Grow(k.derivedLen("gone:") + len(holder))
+	return k.writeDerived(&b, "gone:", holder)
 }
 
 // derived is the destination and the kind of a key to derive.
@@ -127,20 +128,28 @@ func (k *Keys) derive(all ...derived) {
 	var b strings.Builder
 	size := 0
 	for _, d := range all {
-		size += len("{}") + len(k.tag) + len(namespace) + len(d.kind) + len(":") + len(k.Lock)
+		size += k.derivedLen(d.kind)
 	}
 	b.Grow(size)
 	for _, d := range all {
-		from := b.Len()
-		b.WriteByte('{')
-		b.WriteString(k.tag)
-		b.WriteByte('}')
-		b.WriteString(namespace)
-		b.WriteString(d.kind)
-		if k.tag != k.Lock {
-			b.WriteByte(':')
-			b.WriteString(k.Lock)
-		}
-		*d.key = b.String()[from:]
+		*d.key = k.writeDerived(&b, d.kind, "")
 	}
+}
+
+// derivedLen returns an upper bound for the length of a derived key.
+func (k *Keys) derivedLen(kind string) int {
+	return len("{}") + len(k.tag) + len(namespace) + len(kind) + len(":") + len(k.Lock)
+}
+
+// writeDerived appends a derived key to b and returns it. id distinguishes several keys of one kind.
+func (k *Keys) writeDerived(b *strings.Builder, kind, id string) string {
+	from := b.Len()
+	for _, part := range [...]string{"{", k.tag, "}", namespace, kind, id} {
+		b.WriteString(part)
+	}
+	if k.tag != k.Lock {
+		b.WriteByte(':')
+		b.WriteString(k.Lock)
+	}
+	return b.String()[from:]
 }

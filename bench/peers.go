@@ -190,6 +190,7 @@ type rueidislockPeer struct{ locker rueidislock.Locker }
 func openRueidislock(addrs []string) (peer, error) {
 	locker, err := rueidislock.NewLocker(rueidislock.LockerOption{
 		ClientOption: rueidis.ClientOption{InitAddress: addrs}, KeyValidity: lockTTL, KeyMajority: 1, NoLoopTracking: true,
+		TryNextAfter: time.Second, // after a reply that misses the default of 20 ms, it waits for a release that never comes
 	})
 	return rueidislockPeer{locker}, err
 }

@@ -69,7 +69,7 @@ type callHook = func(ctx context.Context, c witness.Call) (ended func(l *Lease, 
 
 // beginCall invokes the call hook, if any, and returns the function to call with the result.
 func (ls *lockSpec) beginCall(ctx context.Context, method string, ttl time.Duration) (ended func(l *Lease, err error)) {
-	if ls.client == nil || ls.client.config == nil || ls.client.config.callHook == nil {
+	if ls.client.isZero() || ls.client.config.callHook == nil {
 		return ignoreResult
 	}
 	c := &ls.config

@@ -79,7 +79,7 @@ func (c *Client) warnSettings(warnings []env.Warning) {
 // Nodes returns the names of the masters, as used in [NodeVote] and [NodeEvent], in the configured order. It does no
 // I/O.
 func (c *Client) Nodes() []string {
-	if c.config == nil {
+	if c.isZero() {
 		return nil
 	}
 	names := make([]string, len(c.engine.Nodes()))
@@ -97,6 +97,9 @@ func (c *Client) warnNoPubSub(master int, channel string, err error) {
 			slog.String("node", c.Nodes()[master]), slog.String("channel", channel), slog.Any("error", err))
 	}
 }
+
+// isZero reports whether c is nil or was not made by a constructor.
+func (c *Client) isZero() bool { return c == nil || c.config == nil }
 
 func (c *Client) isClosed() bool {
 	select {

@@ -20,24 +20,32 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-func TestClient_ZeroValue(t *testing.T) {
-	var c redlock.Client
-	rw := c.RWMutex("a")
-	for name, l := range map[string]redlock.Locker{
-		"mutex": c.Mutex("a"), "group": c.Group([]string{"a", "b"}), "semaphore": c.Semaphore("a",
-			2), "reader": rw.Reader(), "writer": rw.Writer(),
-	} {
-		_, err := l.Acquire(t.Context())
-		_, tried := l.TryAcquire(t.Context())
-		for _, err := range []error{err, tried} {
-			if !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), "not made by Open or New") {
-				t.Errorf("%s: %v", name, err)
+func TestClient_NilOrZero(t *testing.T) {
+	for _, c := range []*redlock.Client{nil, {}} {
+		rw := c.RWMutex("a")
+		for name, l := range map[string]redlock.Locker{
+			"mutex": c.Mutex("a"), "group": c.Group([]string{"a", "b"}), "semaphore": c.Semaphore("a", 2),
+			"reader": rw.Reader(), "writer": rw.Writer(),
+		} {
+			_, err := l.Acquire(t.Context())
+			_, tried := l.TryAcquire(t.Context())
+			for _, err := range []error{err, tried} {
+				if !errors.Is(err, redlock.ErrInvalid) || !strings.Contains(err.Error(), "not made by Open or New") {
+					t.Errorf("%s: %v", name, err)
+				}
 			}
 		}
+		locktest.WantErr(t, rw.Downgrade(t.Context(), nil), redlock.ErrInvalid)
+		_, err := c.Health(t.Context())
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+		if nodes := c.Nodes(); nodes != nil {
+			t.Errorf("nodes: %q", nodes)
+		}
+		detach := c.Observe(func(context.Context, redlock.Event) { t.Error("unexpected event") })
+		locktest.WantErr(t, c.Close(), nil)
+		locktest.WantErr(t, c.Shutdown(t.Context()), nil)
+		detach()
 	}
-	locktest.WantErr(t, rw.Downgrade(t.Context(), nil), redlock.ErrInvalid)
-	locktest.WantErr(t, c.Close(), nil)
-	locktest.WantErr(t, c.Shutdown(t.Context()), nil)
 }
 
 // Servers close idle connections, which must not affect an infrequent job.

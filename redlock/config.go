@@ -27,7 +27,7 @@ type clientConfig struct {
 	guard           *node.RestartGuard       // from setGuard
 	servers         redisnode.ServerRegistry // from connect
 	warnedUnguarded sync.Map                 // the reasons that warnUnguarded has logged
-	warnedLong      sync.Once                // for warnLong
+	warnedLong      sync.Once                // for warnIfLong
 	maxTTL          time.Duration            // 0: the guard is off
 	label           string
 	logger          *slog.Logger     // nil: slog.Default()

@@ -44,7 +44,7 @@ func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Ro
 func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
 	switch {
-	case c.config == nil:
+	case c.isZero():
 		return nil, invalidError("health", "", "the client was not made by Open or New")
 	case ctx.Err() != nil:
 		return nil, fail(causesOf(ctx)...)

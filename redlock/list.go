@@ -50,7 +50,7 @@ type LockInfo struct {
 func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 	l := &listing{client: c, pattern: namePattern(cmp.Or(pattern, "*"))}
 	switch {
-	case c == nil || c.config == nil:
+	case c.isZero():
 		return nil, invalidError("list", pattern, "the client was not made by Open or New")
 	case !l.pattern.isValid():
 		return nil, invalidError("list", pattern, `malformed pattern: write \[ for a literal [, and \\ for a backslash`)

@@ -25,7 +25,7 @@ type lockSpec struct {
 
 // init initializes ls, and records any validation error in ls.err. names must be sorted and distinct.
 func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
-	if c == nil || c.config == nil {
+	if c.isZero() {
 		ls.err = invalidError("acquire", strings.Join(names, ","),
 			"the client was not made by Open or New; for tests fakelock.New makes one")
 		return

@@ -43,7 +43,7 @@ func (c *Client) Observe(o Observer) (detach func()) {
 // [context.WithValue] and return the result, from which the contexts of the events and the lease derive. It must not
 // add or detach observers.
 func (c *Client) ObserveWith(keep func(ctx context.Context) context.Context, o Observer) (detach func()) {
-	if c.config == nil || o == nil {
+	if c.isZero() || o == nil {
 		return func() {}
 	}
 	var detached atomic.Bool

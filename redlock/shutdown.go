@@ -21,7 +21,7 @@ const (
 
 // Close calls [Client.Shutdown] with a timeout of twice [WithNodeTimeout], which makes 1 second by default.
 func (c *Client) Close() error {
-	if c.config == nil {
+	if c.isZero() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*c.config.timeout())
@@ -46,7 +46,7 @@ func (c *Client) Close() error {
 // The client is closed whatever the result. Later calls wait for the first and return nil, or their context's error if
 // that is done first.
 func (c *Client) Shutdown(ctx context.Context) error {
-	if c.config == nil { // a zero Client has nothing to end
+	if c.isZero() {
 		return nil
 	}
 	if c.shutdown.Swap(true) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/randtest"
@@ -21,12 +22,12 @@ func TestBootstrap_ConcurrentClients(t *testing.T) {
 					for _, m := range cl.Nodes {
 						m.Wipe()
 					}
-					rnd := randtest.New(t)
+					rnd := drift.Rand(randtest.New(t).Int64N)
 					var wg sync.WaitGroup
 					for i := range locktest.Size(40, 10) {
 						c := cl.Client()
 						for _, link := range c.Links {
-							d := time.Duration(rnd.Int64N(int64(far) + 1))
+							d := rnd.Below(far + 1)
 							link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
 						}
 						wg.Go(func() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
@@ -423,18 +424,19 @@ func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
 
 // rotateQuorums makes a different master fail every few milliseconds.
 func rotateQuorums(servers []*redistest.Server, rnd *rand.Rand) (stop func()) {
+	below := drift.Rand(rnd.Int64N).Below
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
 		for {
 			s := servers[rnd.IntN(len(servers))]
 			s.Freeze()
-			time.Sleep(time.Duration(rnd.Int64N(int64(5 * ms))))
+			time.Sleep(below(5 * ms))
 			s.Thaw()
 			select {
 			case <-done:
 				return
-			case <-time.After(time.Duration(rnd.Int64N(int64(5 * ms)))):
+			case <-time.After(below(5 * ms)):
 			}
 		}
 	}()

@@ -30,11 +30,11 @@ func TestWaiters_Resubscribe(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 3)
 			ctx, cancel := context.WithCancel(t.Context())
-			killed, rnd := make(chan struct{}), randtest.New(t)
+			killed, rnd := make(chan struct{}), drift.Rand(randtest.New(t).Int64N)
 			go func() {
 				defer close(killed)
 				for ctx.Err() == nil {
-					time.Sleep(time.Duration(rnd.IntN(100)) * ms)
+					time.Sleep(rnd.Below(100 * ms))
 					for _, s := range servers {
 						s.DB.ClientKillByFilter(ctx, "TYPE", "pubsub")
 					}

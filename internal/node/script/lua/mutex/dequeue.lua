@@ -9,7 +9,7 @@ minHeartbeat = MIN_HEARTBEAT
 for i = 1, names do
   local reservation, lock, queue, waiters = KEYS[i], KEYS[names + i], KEYS[2 * names + i], KEYS[3 * names + i]
   local reservedFor = redis.call('GET', reservation)
-  local wasNext = reservedFor == waiter or not reservedFor and redis.call('ZRANK', queue, waiter) == 0
+  local wasNext = reservedFor == waiter or redis.call('ZRANK', queue, waiter) == 0
   dequeue(queue, waiters, waiter)
   if reservedFor == waiter then
     redis.call('DEL', reservation)

@@ -2,7 +2,7 @@
 -- tombstone that refuses the call. A lock with a minimum hold stays, but without its holder, so it cannot be extended.
 --
 -- minHold   how long the locks stay; 0: delete them
--- rollback  1: the attempt failed, so wake waiters only if it caused a refusal
+-- rollback  1: the attempt failed, so wake waiters only if it blocked one
 -- waiter    optional: it keeps waiting, so its ticket is stored again wherever a lock is released
 --
 -- Replies  CODE_GRANTED

@@ -20,13 +20,14 @@ if guard then
   end
 end
 if not isGranted() then
-  if state == 'settled' then
+  -- A holder that requests another slot gets no ticket: it would count twice, and take the wake-up of another waiter.
+  if state == 'settled' and not mine then
     enqueue(queue, waiters, now, micros, waiter, ticket, ticketMode, channel)
   end
   local refusal = checkAcquire(waiter, state == 'settled')
   if refusal then
     local number, position = 0, 0
-    if waiter ~= '' then
+    if waiter ~= '' and not mine then
       number, position = enqueue(queue, waiters, now, micros, waiter, ticket, ticketMode, channel)
     end
     refusal[#refusal + 1] = number
@@ -35,7 +36,7 @@ if not isGranted() then
   end
   takeHold(tonumber(ttl))
 end
-if waiter ~= '' and state ~= 'new' then -- also if the holder was refused another slot
+if waiter ~= '' and state ~= 'new' then
   dequeue(queue, waiters, waiter)
 end
 local counter = tonumber(values[2]) or 0

@@ -5,7 +5,7 @@
 --                             U (mutex), F (fair mutex), R (reader), W (writer), or a semaphore's number of permits.
 --                             The waiter's client subscribes to CHANNEL
 --                'last'    -> the highest ticket number. It outlives the ticket, as the waiter may return
---                '*'       -> mutex: the holder that last blocked a waiter
+--                '*'       -> mutex: the holder that caused the latest refusal
 --                'permits' -> semaphore: the highest number of permits of any waiter
 --                'readers' -> read-write lock: all tickets with a lower number belong to readers
 --
@@ -48,7 +48,7 @@ end
 local function newMetadata(now, mode, channel) return string.format('%.0f %s %s', now + TICKET_TTL, mode, channel) end
 
 -- enqueue stores or renews a ticket, and returns its number and its position, from 1. Number '0' keeps the existing
--- number or draws one. blocker is the holder that blocks the waiter, or nil.
+-- number or draws one. blocker is the holder that caused the refusal, or nil.
 local function enqueue(queue, waiters, now, micros, waiter, number, mode, channel, blocker)
   local last = redis.call('HGET', waiters, 'last') or '0'
   if number == '0' then

@@ -1,5 +1,5 @@
 -- Removes a ticket from the wait queue of every name. If a free lock was reserved for its waiter, or the waiter was
--- first in the queue, it wakes the next one.
+-- first in the queue, it wakes the next one. Another waiter's reservation stays.
 --
 -- Replies  CODE_GRANTED
 
@@ -13,9 +13,10 @@ for i = 1, names do
   dequeue(queue, waiters, waiter)
   if reservedFor == waiter then
     redis.call('DEL', reservation)
+    reservedFor = nil
   end
   if wasNext and redis.call('EXISTS', lock) == 0 then
-    wakeNext(queue, waiters, reservation, (clock()))
+    wakeNext(queue, waiters, not reservedFor and reservation or nil, (clock()))
   end
 end
 return CODE_GRANTED

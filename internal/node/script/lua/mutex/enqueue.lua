@@ -13,14 +13,12 @@ for i = 1, names do
   local reservation, lock, queue, waiters = KEYS[i], KEYS[names + i], KEYS[2 * names + i], KEYS[3 * names + i]
   local copies = KEYS[4 * names + i]
   local before = redis.call('ZSCORE', queue, waiter)
-  local held = redis.pcall('GET', lock) -- an error if the key has another type
-  local blocker = type(held) == 'string' and held or nil -- if it is rolled back, the waiter must be woken
-  local n, p = enqueue(queue, waiters, now, micros, waiter, ticket, mode, channel, blocker)
+  local n, p = enqueue(queue, waiters, now, micros, waiter, ticket, mode, channel)
   number, position = math.max(number, n), math.max(position, p)
-  if before and tonumber(before) < n and p > 1 and not held then -- it has let others pass
+  if before and tonumber(before) < n and p > 1 and redis.call('EXISTS', lock) == 0 then -- it has let others pass
     wakeNext(queue, waiters, reservation, now)
   end
-  if held or reservationBlocks(queue, redis.call('GET', reservation), waiter) or
+  if redis.call('EXISTS', lock) == 1 or reservationBlocks(queue, redis.call('GET', reservation), waiter) or
       copiesIn(copies, now)[1] or mode == 'F' and heartbeatAhead(queue, waiters, now, waiter, state == 'settled') then
     free = 0
   end

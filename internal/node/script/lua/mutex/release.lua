@@ -2,7 +2,7 @@
 -- tombstone that refuses the call. A lock with a minimum hold stays, but without its holder, so it cannot be extended.
 --
 -- minHold   how long the locks stay; 0: delete them
--- rollback  1: the attempt failed, so wake waiters only if it blocked one
+-- rollback  1: the attempt failed, so wake a waiter only if it caused a refusal or a fair ticket is first
 -- waiter    optional: it keeps waiting, so its ticket is stored again wherever a lock is released
 --
 -- Replies  CODE_GRANTED
@@ -50,6 +50,8 @@ for _, i in ipairs(contended) do
     wakeNext(KEYS[queues + i], KEYS[waiters + i], minHold == '0' and KEYS[reservations + i] or nil, now)
   elseif redis.call('HGET', KEYS[waiters + i], '*') == holder then
     wakeNext(KEYS[queues + i], KEYS[waiters + i], nil, now, waiter)
+  else
+    wakeFirstIfFair(KEYS[queues + i], KEYS[waiters + i], now, waiter)
   end
 end
 return refusal or CODE_GRANTED

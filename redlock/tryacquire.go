@@ -27,8 +27,9 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
 	var deadline time.Time
-	seen := holderSet{}
+	seen, prolonged := holderSet{}, false
 	for attempt := 1; ; attempt++ {
+		start := time.Now()
 		lease, res, err := ls.attempt(ctx, &c, nil)
 		switch {
 		case lease != nil || err != nil:
@@ -39,6 +40,9 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			return nil, ls.attemptError(res)
 		case attempt == 1:
 			deadline = ls.splitDeadline(c.began, res)
+		case !prolonged && time.Since(start) >= ls.config.timeout:
+			// The attempt kept its grants while it awaited a slow master, so its competitors may have given up.
+			deadline, prolonged = time.Now().Add(2*max(ls.config.timeout, res.RoundTrip)), true
 		}
 		until := deadline
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {

@@ -99,6 +99,19 @@ func TestTry_WaitsOnceForHungMaster(t *testing.T) {
 	})
 }
 
+// A master hangs after the first attempt, so the second outlasts both the competitor and the time for retries.
+func TestTry_RetriesAfterStalledAttempt(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", locktest.NodeTimeout/2)
+		locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
+		c := cl.Client()
+		time.AfterFunc(time.Nanosecond, cl.Nodes[1].Freeze)
+		if _, err := c.Mutex("a").TryAcquire(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 	const free, hung = "", "hung"
 	for name, tt := range map[string]struct {

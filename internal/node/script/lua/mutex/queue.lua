@@ -42,14 +42,3 @@ local function wakeNext(queue, waiters, reservation, now, skip, behind)
     return wake(channel, waiter) or woken == MAX_WOKEN
   end)
 end
-
--- wakeFirstIfFair wakes the first waiter if its ticket is fair and it is not skip. It may have become first while the
--- lock was taken, and no fair waiter behind it can acquire until it does.
-local function wakeFirstIfFair(queue, waiters, now, skip)
-  eachTicket(queue, waiters, now, function(waiter, mode, channel)
-    if mode == 'F' and waiter ~= skip then
-      wake(channel, waiter)
-    end
-    return true
-  end)
-end

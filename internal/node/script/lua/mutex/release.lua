@@ -2,7 +2,7 @@
 -- tombstone that refuses the call. A lock with a minimum hold stays, but without its holder, so it cannot be extended.
 --
 -- minHold   how long the locks stay; 0: delete them
--- rollback  1: the attempt failed, so wake a waiter only if it caused a refusal or a fair ticket is first
+-- rollback  1: the attempt failed, so wake waiters only if it caused a refusal, or its fair ticket is no longer first
 -- waiter    optional: it keeps waiting, so its ticket is stored again wherever a lock is released
 --
 -- Replies  CODE_GRANTED
@@ -43,15 +43,15 @@ end
 local now, micros = clock()
 minHeartbeat = MIN_HEARTBEAT
 for _, i in ipairs(contended) do
+  local overtaken = false
   if waiter then
-    enqueue(KEYS[queues + i], KEYS[waiters + i], now, micros, waiter, ticket, mode, channel)
+    local _, position = enqueue(KEYS[queues + i], KEYS[waiters + i], now, micros, waiter, ticket, mode, channel)
+    overtaken = mode == 'F' and position > 1
   end
   if rollback == '0' then
     wakeNext(KEYS[queues + i], KEYS[waiters + i], minHold == '0' and KEYS[reservations + i] or nil, now)
-  elseif redis.call('HGET', KEYS[waiters + i], '*') == holder then
+  elseif overtaken or redis.call('HGET', KEYS[waiters + i], '*') == holder then
     wakeNext(KEYS[queues + i], KEYS[waiters + i], nil, now, waiter)
-  else
-    wakeFirstIfFair(KEYS[queues + i], KEYS[waiters + i], now, waiter)
   end
 end
 return refusal or CODE_GRANTED

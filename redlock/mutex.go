@@ -38,7 +38,7 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acq
 //
 // It normally takes one round trip, or two if the masters have to agree on a token. [WithNodeTimeout] limits each. An
 // attempt that fails on stale connections is repeated once. A split vote is retried for up to two node timeouts,
-// which start over once if a slow master stalls a retry. Beyond that, it is retried only while new competitors keep
+// or longer if a slow master stalls a retry. Beyond that, it is retried only while new competitors keep
 // appearing, up to 20 node timeouts after the call.
 //
 // The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well

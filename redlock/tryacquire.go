@@ -27,6 +27,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
 	var deadline time.Time
+	limit := c.began.Add(maxContestedTimeouts * ls.config.timeout)
 	seen, prolonged := holderSet{}, false
 	for attempt := 1; ; attempt++ {
 		start := time.Now()
@@ -42,11 +43,12 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			deadline = ls.splitDeadline(c.began, res)
 		case !prolonged && time.Since(start) >= ls.config.timeout:
 			// The attempt kept its grants while it awaited a slow master, so its competitors may have given up.
-			deadline, prolonged = time.Now().Add(2*max(ls.config.timeout, res.RoundTrip)), true
+			extra := min(2*max(ls.config.timeout, res.RoundTrip), time.Until(limit))
+			deadline, prolonged = time.Now().Add(extra), true
 		}
 		until := deadline
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
-			until = c.began.Add(maxContestedTimeouts * ls.config.timeout)
+			until = limit
 		}
 		delay := min(waitq.TryDelay(attempt, res, ls.client.config.rand), time.Until(until)-res.RoundTrip)
 		if delay <= 0 {

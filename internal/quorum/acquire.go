@@ -25,7 +25,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	start := e.clock.Now() // before the first message (I4)
 	op := c.acquireOp(start)
 	if req.Primitive == node.Semaphore {
-		op.Slot, op.Ranked, c.slot = int(e.rand(int64(req.Permits))), req.Ranked, -1
+		op.Slot, op.Ranked, c.slot = c.proposeSlot(share), req.Ranked, -1
 	}
 	a := c.sendAcquire(op)
 	res := a.wait(ctx, req.Timeout)

@@ -28,6 +28,8 @@ type lockShare struct {
 	limiter
 	class lockClass
 	users int // admitted or waiting; guarded by admission.mu
+
+	freedSlots []int // of a semaphore, oldest first: see Claim.proposeSlot; guarded by admission.mu
 }
 
 func newAdmission(closed <-chan struct{}) *admission {

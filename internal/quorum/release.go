@@ -64,6 +64,9 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 			rel.resend()
 		}
 	}
+	if c.held && c.req.Primitive == node.Semaphore {
+		c.recordFreedSlot()
+	}
 	return r
 }
 

@@ -8,6 +8,32 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
+// proposeSlot returns the slot to request first. It prefers one that this client has just released, which no other
+// client prefers. In a busy semaphore a random slot is usually taken, and the nodes then disagree on the next free one.
+func (c *Claim) proposeSlot(share *lockShare) int {
+	a := c.engine.acquires
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if share == nil || len(share.freedSlots) == 0 {
+		return int(c.engine.rand(int64(c.req.Permits)))
+	}
+	last := len(share.freedSlots) - 1
+	slot := share.freedSlots[last]
+	share.freedSlots = share.freedSlots[:last]
+	return slot % c.req.Permits // its holder may have had more permits
+}
+
+// recordFreedSlot keeps the claim's slot for proposeSlot, for as long as waiters have attempts in progress.
+func (c *Claim) recordFreedSlot() {
+	a := c.engine.acquires
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	share := a.locks[lockClass{key: c.req.Keys[0].Lock, queued: true}]
+	if share != nil && len(share.freedSlots) < c.req.Permits {
+		share.freedSlots = append(share.freedSlots, c.slot)
+	}
+}
+
 // agreeOnSlot finds a semaphore slot that a majority grants. Under contention the nodes may grant different slots. It
 // then requests each of them in turn, including those from late replies, in at most as many rounds as there are nodes.
 func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {

@@ -27,6 +27,7 @@ func (c *Claim) ReleaseAsync(minHold time.Duration) { c.sendRelease(minHold) }
 func (c *Claim) sendRelease(minHold time.Duration) *round {
 	r := c.engine.newRound()
 	c.mu.Lock()
+	freesSlot := c.held && !c.released && c.primitive == node.Semaphore
 	c.released = true
 	c.mu.Unlock()
 	targets := 0
@@ -64,7 +65,7 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 			rel.resend()
 		}
 	}
-	if c.held && c.req.Primitive == node.Semaphore {
+	if freesSlot {
 		c.recordFreedSlot()
 	}
 	return r

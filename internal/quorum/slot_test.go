@@ -25,6 +25,7 @@ func TestSemaphore_ProposesFreedSlotOnce(t *testing.T) {
 			ps[0].answer(len(ps[0].asked())-1, node.Vote{Verdict: node.Granted, Number: 1, Slot: freed})
 			synctest.Wait()
 			a.claim.ReleaseAsync(0)
+			a.claim.ReleaseAsync(0) // as after a failure on stale connections
 		}
 		start("competitor", 1)
 

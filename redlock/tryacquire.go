@@ -26,11 +26,10 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	}
 	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
-	var deadline time.Time
+	var deadline, retriedAt time.Time
 	limit := c.began.Add(maxContestedTimeouts * ls.config.timeout)
 	seen, prolonged := holderSet{}, false
 	for attempt := 1; ; attempt++ {
-		start := time.Now()
 		lease, res, err := ls.attempt(ctx, &c, nil)
 		switch {
 		case lease != nil || err != nil:
@@ -41,7 +40,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			return nil, ls.attemptError(res)
 		case attempt == 1:
 			deadline = ls.splitDeadline(c.began, res)
-		case !prolonged && time.Since(start) >= ls.config.timeout:
+		case !prolonged && time.Since(retriedAt) >= ls.config.timeout:
 			// The attempt kept its grants while it awaited a slow master, so its competitors may have given up.
 			extra := min(2*max(ls.config.timeout, res.RoundTrip), time.Until(limit))
 			deadline, prolonged = time.Now().Add(extra), true
@@ -57,6 +56,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 		if !ls.client.sleep(ctx, delay) {
 			return nil, ls.interruptedError(ctx, ctx, res)
 		}
+		retriedAt = time.Now()
 	}
 }
 

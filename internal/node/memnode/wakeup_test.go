@@ -83,6 +83,29 @@ func TestQueue_WakesOvertakenWaiterAgain(t *testing.T) {
 	})
 }
 
+func TestQueue_DequeueKeepsOtherReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, op := memnode.NewMaster("m"), acquire(t, "holder", time.Minute)
+		run := func(kind node.Kind, ticket *node.Ticket) node.Vote {
+			op.Kind, op.Ticket = kind, ticket
+			return m.Run(op)
+		}
+		ticket := func(number int64) *node.Ticket {
+			return &node.Ticket{Waiter: fmt.Sprint(number), Channel: "c", Number: number}
+		}
+
+		run(node.Acquire, nil)
+		run(node.Enqueue, ticket(3))
+		run(node.Release, nil) // reserves the lock for ticket 3
+		run(node.Enqueue, ticket(1))
+		run(node.Enqueue, ticket(2))
+		run(node.Dequeue, ticket(1))
+		if v := run(node.Acquire, ticket(3)); v.Verdict != node.Granted {
+			t.Errorf("the waiter lost its reservation: %+v", v)
+		}
+	})
+}
+
 // A contender sends a master the operations of one caller. Random choices stand for the votes of the other masters.
 type contender struct {
 	master  *memnode.Master

@@ -86,7 +86,11 @@ func (h *History) checkResumed(a *acquisition) {
 	if a.resumes.to != nil {
 		h.violatef("I11: both %v and %v have resumed %v", a.resumes.to, a, a.lock)
 	}
-	a.resumes.to, from.free = a, h.now()
+	a.resumes.to = a
+	// Assumption "Releases arrive": the detached lock stays on a master that only its first holder uses.
+	if h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
+		from.free = h.now()
+	}
 	if h.now() < a.resumes.until && !from.unprotected && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
 		return o != a && o.granted > from.granted && o.lock.excludes(a.lock)
 	}) {

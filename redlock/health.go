@@ -13,6 +13,9 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
+// bootstrapRounds is how many rounds Health allows for ending the quarantine of new masters.
+const bootstrapRounds = 4
+
 // NodeHealth is the state of one master, as reported by [Client.Health]. ID and the fields after it are zero without
 // the ACL permission for INFO.
 type NodeHealth struct {
@@ -67,19 +70,23 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 			c.engine.ResolveQuarantine() // as the next acquire would do
 		}
 	}
-	if guard == c.config.guard && (allNew(first) || slices.ContainsFunc(first, isOverdue)) {
+	switch {
+	case guard != c.config.guard:
+	case allNew(first):
+		c.engine.AwaitQuarantine(ctx, bootstrapRounds*c.config.timeout())
+	case slices.ContainsFunc(first, isOverdue):
 		c.engine.AwaitQuarantine(ctx, c.config.timeout())
 	}
 	began := time.Now()
 	votes, took := c.engine.Broadcast(ctx, op, c.config.timeout())
 	all, voting := make([]NodeHealth, len(votes)), make([]bool, len(votes))
-	fresh := allNew(votes)
+	fresh := guard != c.config.guard && allNew(votes)
 	for i, v := range votes {
 		all[i] = healthOf(v, began, took[i])
 		if guard == c.config.guard && isOverdue(v) {
 			all[i].Silent = time.Second // an estimate: it votes once the long locks are copied
 		}
-		if fresh { // the first client lets all of them vote
+		if fresh { // the first client with the guard lets all of them vote
 			all[i].Silent = 0
 		}
 		all[i].describe(c.engine.Nodes()[i])

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
@@ -118,4 +119,21 @@ func TestHealth_NewMastersAreHealthy(t *testing.T) {
 	if all[0].Silent != 0 {
 		t.Errorf("%+v", all)
 	}
+}
+
+func TestHealth_NewMastersVoteOnlyOnceResolved(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes {
+			n.Wipe()
+		}
+		blocked := cl.Client()
+		blocked.Inject(locktest.Only(node.Check, locktest.Disconnect))
+		_, err := blocked.Health(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+
+		distant := cl.Client()
+		distant.Inject(locktest.Latency(locktest.NodeTimeout * 9 / 10))
+		_, err = distant.Health(t.Context())
+		locktest.WantErr(t, err, nil)
+	})
 }

@@ -129,3 +129,10 @@ func (h *History) isStaleCopy(master int, v node.Vote) bool {
 	_, missed := h.missedRelease.Load(v.Holder)
 	return missed || h.plan.Clients[a.client].OmitsLastNode
 }
+
+// missedForceRelease reports whether only ForceRelease, which is not retried, has ended the lease, and it may not have
+// reached the master: the assumption "Releases arrive". The caller holds mu.
+func (h *History) missedForceRelease(a *acquisition, master int) bool {
+	return a.forced && a.lease.Validity() > 0 && (h.plan.Loss > 0 ||
+		slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.affects(max(f.At, a.granted), a.client, master) }))
+}

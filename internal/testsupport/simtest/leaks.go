@@ -66,7 +66,7 @@ func (h *History) checkReleased() {
 		if c := h.plan.Clients[e.client]; c.CloseAt > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || c.CloseTimeout > 0) {
 			continue // locks that a closing client could not release in time expire
 		}
-		if h.net.hasLease(e.node, a.lock, e.op.Holder) {
+		if h.net.hasLease(e.node, a.lock, e.op.Holder) && (!mine || !h.missedForceRelease(a, e.node)) {
 			h.violatef("I5: n%d has %v for %s of %v, who is gone", e.node+1, a.lock, e.op.Holder, a)
 		}
 	}

@@ -187,15 +187,3 @@ func TestMinHold_SkippedWhenCloseAbortsAcquire(t *testing.T) {
 		cl.WantFree()
 	})
 }
-
-// A master that never had the lock is free of it, but does not store its minimum hold.
-func TestMinHold_ReleaseNeedsMajorityToStoreIt(t *testing.T) {
-	for minHold, want := range map[time.Duration]error{0: nil, time.Second: redlock.ErrNoQuorum} {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			locktest.SetLock(t, cl.Nodes[0], "a", "competitor", ms)
-			l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithMinHold(minHold)))
-			cl.Nodes[1].Stop()
-			locktest.WantErr(t, l.Release(t.Context()), want)
-		})
-	}
-}

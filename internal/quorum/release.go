@@ -8,8 +8,7 @@ import (
 )
 
 // Release releases the claim on every node that may have it. If minHold is positive, the locks remain for that long
-// without a holder. The round is won once a majority is free of the claim and has stored any minimum hold, and refuted
-// if a majority did not have it.
+// without a holder. The round is won once a majority is free of the claim, and refuted if a majority did not have it.
 //
 // Unacknowledged releases are retried in the background for as long as the claim can exist on the node. Canceling ctx
 // ends only the wait.
@@ -27,7 +26,6 @@ func (c *Claim) ReleaseAsync(minHold time.Duration) { c.sendRelease(minHold) }
 // contacted or have refused, and have nothing to release except the copy of a long lock.
 func (c *Claim) sendRelease(minHold time.Duration) *round {
 	r := c.engine.newRound()
-	r.minHold = minHold > 0
 	c.mu.Lock()
 	freesSlot := c.held && !c.released && c.primitive == node.Semaphore
 	c.released = true

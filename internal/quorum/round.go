@@ -18,7 +18,6 @@ type round struct {
 	calls   []node.Call   // by node
 	acquire *node.Op      // nil unless the round is an acquire
 	args    node.ArgCache // of an acquire or release
-	minHold bool          // the round is a release that leaves a minimum hold
 
 	mu         sync.Mutex
 	tally      Tally
@@ -91,14 +90,8 @@ func (r *round) Reply(c *node.Call) {
 // countVote adds a node's vote. Each node votes once.
 func (r *round) countVote(v node.Verdict) { r.updateTally(func(t *Tally) { t.Add(v) }) }
 
-// countAbsent adds the vote of a node that has nothing to release. It cannot store a minimum hold.
-func (r *round) countAbsent() {
-	if r.minHold {
-		r.countVote(node.Refused)
-		return
-	}
-	r.updateTally((*Tally).AddAbsent)
-}
+// countAbsent adds the vote of a node that has nothing to release.
+func (r *round) countAbsent() { r.updateTally((*Tally).AddAbsent) }
 
 func (r *round) updateTally(vote func(t *Tally)) {
 	r.mu.Lock()

@@ -2,10 +2,6 @@ package main
 
 // lockMutants break the locking protocol and the life cycle of leases and clients.
 var lockMutants = []mutant{
-	{"minimum hold: a release succeeds although a minority stores it", quorum + "release.go",
-		"r.minHold = minHold > 0", "",
-		test(redlock, "TestMinHold_ReleaseNeedsMajorityToStoreIt")},
-
 	{"validity: the drift allowance is added", "internal/drift/drift.go",
 		"ttl - elapsed - Allowance", "ttl - elapsed + Allowance",
 		schedules(100)},

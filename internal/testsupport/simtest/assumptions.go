@@ -130,9 +130,12 @@ func (h *History) isStaleCopy(master int, v node.Vote) bool {
 	return missed || h.plan.Clients[a.client].OmitsLastNode
 }
 
-// missedForceRelease reports whether only ForceRelease, which is not retried, has ended the lease, and it may not have
-// reached the master: the assumption "Releases arrive". The caller holds mu.
+// missedForceRelease reports whether only ForceRelease, which is not retried, has ended the lease, and a fault kept it
+// from the master: the assumption "Releases arrive". The caller holds mu.
 func (h *History) missedForceRelease(a *acquisition, master int) bool {
-	return a.forced && a.lease.Validity() > 0 && (h.plan.Loss > 0 ||
+	arrived := slices.ContainsFunc(h.events, func(e event) bool {
+		return e.op != nil && e.op.Kind == node.Release && e.node == master && e.op.Holder == a.lease.Holder()
+	})
+	return a.forced && !arrived && a.lease.Validity() > 0 && (h.plan.Loss > 0 ||
 		slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.affects(max(f.At, a.granted), a.client, master) }))
 }

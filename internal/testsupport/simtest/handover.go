@@ -88,7 +88,9 @@ func (h *History) checkResumed(a *acquisition) {
 	}
 	a.resumes.to = a
 	// Assumption "Releases arrive": the detached lock stays on a master that only its first holder uses.
-	if h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
+	// That blocks others only if their quorum needs this master.
+	needed := h.plan.Nodes == 2 || len(h.plan.Faults) > 0
+	if !needed || h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
 		from.free = h.now()
 	}
 	if h.now() < a.resumes.until && !from.unprotected && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {

@@ -153,6 +153,23 @@ func TestResume_DelayedRepairDoesNotRenewHandle(t *testing.T) {
 	})
 }
 
+// The first master receives the takeover only after it has been repaired and has voted for a longer extension.
+func TestResume_LateMessageDoesNotShortenLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		handle, c := mustDetach(t, locktest.Acquire(t, cl.Client().Mutex("a"))), cl.Client()
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
+			return locktest.Fault{Late: 2 * time.Second}
+		}))
+		l := wantResume(t, c.Mutex("a"), handle, nil)
+		time.Sleep(time.Second)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		synctest.Wait() // for the repair
+		c.Links[2].Inject(locktest.Disconnect)
+		locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
+		locktest.WantExclusive(t, l, cl.Client(), time.Second)
+	})
+}
+
 // The successor has a greater WithMaxTTL, so only the first client regards the lock as long.
 func TestResume_RemovesCopiesOfLongLock(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {

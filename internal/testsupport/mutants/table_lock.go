@@ -73,8 +73,11 @@ var lockMutants = []mutant{
 		"kept == maxPendingReleases || ", "",
 		test(quorum, "TestReleaseRetry_QueueIsBounded")},
 
+	{"semaphore: a late extension unpins the slot", lua + "shared/semaphore.lua",
+		"math.max(redis.call('PTTL', tombstone), ttl)", "ttl",
+		test(redlock, "TestSemaphore_LateExtensionKeepsSlotPinned")},
 	{"semaphore: a late acquire moves an extended permit", lua + "shared/semaphore.lua",
-		"redis.call('SET', tombstone, 'held', 'PX', ttl)", "",
+		"redis.call('SET', tombstone, 'held', 'PX', math.max(redis.call('PTTL', tombstone), ttl))", "",
 		test(redlock, "TestSemaphore_LateAcquireDoesNotMovePermit")},
 
 	{"rwmutex: expired readers are not removed", lua + "shared/rw.lua",
@@ -131,6 +134,9 @@ var lockMutants = []mutant{
 	{"resume: it leaves no tombstone", lua + "mutex/resume.lua",
 		"'PX', tombstoneTTL", "'PX', 1",
 		test(redlock, "TestResume_DelayedRepairDoesNotRenewHandle")},
+	{"resume: a late message shortens the lock", lua + "mutex/resume.lua",
+		"== detached then --", "then --",
+		test(redlock, "TestResume_LateMessageDoesNotShortenLock")},
 	{"resume: copies are not removed", quorum + "handover.go",
 		"foreign:    true,", "",
 		test(redlock, "TestResume_RemovesCopiesOfLongLock")},

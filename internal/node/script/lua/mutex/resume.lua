@@ -16,6 +16,8 @@ for i = 1, names do
 end
 redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL) -- a delayed repair must not make the handle valid again
 for i = 1, names do
-  redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
+  if redis.call('GET', KEYS[locks + i]) == detached then -- a delayed call must not shorten the new holder's TTL
+    redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
+  end
 end
 return drawNumber()

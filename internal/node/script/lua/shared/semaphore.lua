@@ -216,8 +216,9 @@ local function checkRepair()
   return slotRefusal(wanted)
 end
 
--- pinSlot refuses further acquires by this holder: they are late, and would move the hold.
-local function pinSlot(ttl) redis.call('SET', tombstone, 'held', 'PX', ttl) end
+-- pinSlot refuses further acquires by this holder: they are late, and would move the hold. Like the hold, the pin is
+-- never shortened.
+local function pinSlot(ttl) redis.call('SET', tombstone, 'held', 'PX', math.max(redis.call('PTTL', tombstone), ttl)) end
 
 local function dropHold()
   redis.call('DEL', tombstone)

@@ -374,6 +374,26 @@ func TestSemaphore_LateExtensionKeepsSlotPinned(t *testing.T) {
 	})
 }
 
+// Each master has a different free slot until the grants of other attempts expire, so none stores a ticket.
+func TestSemaphore_PositionAfterSlotConflict(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		keys := []node.Keys{locktest.Keys(t, "s").For(node.Semaphore)}
+		for i, n := range cl.Nodes {
+			for j, holder := range []string{"x", "y"} {
+				n.Run(&node.Op{
+					Kind: node.Acquire, Primitive: node.Semaphore, Keys: keys, Permits: 3, Slot: (i + j) % 3,
+					Holder: holder, TTL: 25 * ms,
+				})
+			}
+		}
+		c := cl.Client()
+		c.Inject(locktest.Latency(5 * ms))
+		if got := locktest.Acquire(t, c.Semaphore("s", 3)).Position(); got != 1 {
+			t.Errorf("position %d, want 1", got)
+		}
+	})
+}
+
 func TestSemaphore_PermitsAreDistinct(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		s := cl.Client().Semaphore("databases", 4)

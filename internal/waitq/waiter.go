@@ -83,6 +83,9 @@ func (w *Waiter) Refused(res quorum.Result) (position int) {
 	w.scattered = res.Scattered
 	w.register()
 	w.updateTicket(res.Votes)
+	if res.Scattered && w.position == 0 { // masters that granted a slot report no position
+		return 1
+	}
 	return w.position
 }
 

@@ -126,13 +126,38 @@ func TestSlowRound_ReloadedPermitDoesNotConfirm(t *testing.T) {
 	})
 }
 
-func TestQuarantine_RefusesRaiseOfSharedToken(t *testing.T) {
+// During one round, the first master grants the lock, loses it, grants it to a rival, and reloads the first grant.
+func TestSlowRound_ReloadedLockDoesNotConfirm(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, rival := cl.SlowClient(), cl.Client()
+		c.Links[1].Inject(locktest.Only(node.Acquire, locktest.Latency(5*time.Second)))
+		c.Links[2].Inject(locktest.Disconnect)
+		rivalErr := make(chan error, 1)
+		time.AfterFunc(ms, func() {
+			locktest.RestartEmpty(cl.Nodes[0])
+			_, _ = rival.Health(t.Context())
+			time.Sleep(4 * time.Second)
+			rival.Links[1].Inject(locktest.Disconnect)
+			_, err := rival.Mutex("a").TryAcquire(t.Context())
+			rivalErr <- err
+			locktest.RestartEmpty(cl.Nodes[0])
+			reload := c.Sent(node.Acquire)[0].Op
+			reload.Kind, reload.Cache = node.Repair, nil
+			cl.Nodes[0].Run(&reload)
+		})
+		_, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
+		locktest.WantErr(t, <-rivalErr, nil)
+		locktest.WantErr(t, err, redlock.ErrUndecided)
+	})
+}
+
+func TestQuarantine_RefusesRaise(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		c := cl.Client()
-		l := locktest.Acquire(t, c.RWMutex("a").Reader())
+		l := locktest.Acquire(t, newLock(c.Client))
 		time.Sleep(ms)
 		raise := c.Sent(node.Acquire)[0].Op
-		raise.Kind, raise.Token = node.Raise, int64(l.Token())+1
+		raise.Kind, raise.Token, raise.Cache = node.Raise, int64(l.Token())+1, nil
 		cl.Nodes[0].Stop()
 		cl.Nodes[0].Start()
 		for i, want := range []node.Verdict{node.Refused, node.Granted} {

@@ -131,7 +131,8 @@ type Op struct {
 	// Guard keeps quarantined nodes from granting an Acquire. It may be nil, except for Check and Probe.
 	Guard *RestartGuard
 	// Lifetime is how long an Acquire, Extend or Repair with a Guard can keep the lock on the node: the greater of its
-	// TTL and its minimum hold, ignoring either if it is long.
+	// TTL and its minimum hold, ignoring either if it is long. For a Check with Expected, it is the longest lifetime of
+	// the locks that the node may have lost.
 	Lifetime time.Duration
 	// Expected is the record that the node must have for a CopyLong to succeed, or for a Check to end the quarantine
 	// after TTL. A Check without it resolves nothing.

@@ -72,7 +72,8 @@ func (e *Engine) resolveQuarantines() {
 		res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, func(i int) *node.Op {
 			return &node.Op{
 				Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(),
-				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, RestartQuarantine: delay == maxRoundSpan,
+				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, Lifetime: resolutions[i].Lifetime,
+				RestartQuarantine: delay == maxRoundSpan,
 			}
 		})
 		states := newRestartStates(res.Votes, e.clock.Since(start))
@@ -112,7 +113,7 @@ func (e *Engine) prepareResolutions(
 		}
 		unresolved++
 		if left, ok := states.remainingQuarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
-			resolutions[i] = node.Op{Expected: state.Record, TTL: left}
+			resolutions[i] = node.Op{Expected: state.Record, TTL: left, Lifetime: states.longestLifetime()}
 			decided++
 		}
 	}

@@ -80,6 +80,16 @@ func (s restartStates) informedNodes() (n int, left time.Duration) {
 	return n, left
 }
 
+// longestLifetime returns the longest lifetime of a known lock.
+func (s restartStates) longestLifetime() (longest time.Duration) {
+	for _, state := range s.nodes {
+		if state != nil {
+			longest = max(longest, state.Longest)
+		}
+	}
+	return longest
+}
+
 // remainingLifetime returns how much longer a known lock can last that was granted at least age ago. It covers the
 // locks of clients whose WithMaxTTL exceeds the one that has been waited out.
 func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration) {
@@ -88,7 +98,7 @@ func (s restartStates) remainingLifetime(age time.Duration) (left time.Duration)
 		case state == nil:
 		case state.Record.Votes(), state.Record.Unresolved():
 			left = max(left, min(state.Remaining, state.Longest-age))
-		default: // it knows when the locks that it lost end, but not when they began
+		default: // Longest omits the locks that it has lost if an earlier release resolved its quarantine
 			left = max(left, state.Remaining)
 		}
 	}

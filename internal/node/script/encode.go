@@ -61,7 +61,10 @@ func optionalTombstoneKey(op *node.Op, w *Writer) {
 }
 
 func waiterArg(op *node.Op, w *Writer) { w.add(op.Ticket.Waiter) }
-func raiseArgs(op *node.Op, w *Writer) { w.add(op.Token, op.CounterTTL.Milliseconds()) }
+
+func raiseArgs(op *node.Op, w *Writer) {
+	w.add(op.Token, op.CounterTTL.Milliseconds(), flag(op.Guard.Enabled()))
+}
 
 // extendArgs appends the arguments of an extension or a repair.
 func extendArgs(op *node.Op, w *Writer) {

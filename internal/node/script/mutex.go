@@ -5,8 +5,8 @@ import "github.com/redquorum/locks/internal/node"
 var mutexScripts = map[node.Kind]*Script{
 	node.Acquire: newScript("clock fence horizon copies quarantine queue mutex/queue token mutex/grant mutex/acquire",
 		grantKeys, concat(grantArgs, modeArg, ticketArgs)),
-	node.Raise: newScript("fence mutex/raise",
-		concat(lockKeys, fenceKeys), concat(holderArg, namesArg, raiseArgs)),
+	node.Raise: newScript("fence raise mutex/raise",
+		concat(lockKeys, fenceKeys, guardKeys), concat(holderArg, namesArg, raiseArgs)),
 	node.Extend: newScript("clock fence horizon mutex/extend",
 		concat(lockKeys, fenceKeys, horizonKey), concat(holderArg, namesArg, extendArgs)),
 	node.Repair: newScript("clock fence horizon mutex/repair",

@@ -48,7 +48,7 @@ var check = newScript("clock quarantine horizon long/index node/check", func(op 
 }, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.QuarantinePolicy(), op.Floor, flag(op.RestartQuarantine))
 	if op.Expected != "" {
-		w.add(string(op.Expected), op.TTL.Milliseconds())
+		w.add(string(op.Expected), op.TTL.Milliseconds(), op.Lifetime.Milliseconds())
 	}
 })
 

@@ -12,7 +12,7 @@ func sharedScripts(primitive string) map[node.Kind]*Script {
 	none := concat()
 	return map[node.Kind]*Script{
 		node.Acquire: step("quarantine horizon token shared/issued shared/acquire", guardKeys, sharedAcquireArgs),
-		node.Raise:   step("shared/issued shared/raise", guardKeys, concat(raiseArgs, guardedArg)),
+		node.Raise:   step("raise shared/issued shared/raise", guardKeys, raiseArgs),
 		node.Extend:  step("horizon shared/issued shared/extend", horizonKey, extendArgs),
 		node.Repair:  step("horizon shared/issued shared/repair", horizonKey, extendArgs),
 		node.Release: step("shared/release", none, sharedReleaseArgs),
@@ -33,7 +33,6 @@ func holderKeys(op *node.Op, w *Writer) {
 }
 
 func sharedArgs(op *node.Op, w *Writer) { w.add(op.Holder, op.Permits, op.Slot, slotChoice(op)) }
-func guardedArg(op *node.Op, w *Writer) { w.add(flag(op.Guard.Enabled())) }
 
 func sharedAcquireArgs(op *node.Op, w *Writer) {
 	w.add(op.TTL.Milliseconds(), op.Floor, op.CounterTTL.Milliseconds())

@@ -97,7 +97,7 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 func (s *sequence) checkOp(now time.Time) *node.Op {
 	return &node.Op{
 		Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL),
-		Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0,
+		Lifetime: pick(s.rng, 0, longTTL), Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0,
 	}
 }
 

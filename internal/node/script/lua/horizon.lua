@@ -2,22 +2,21 @@
 -- long locks: see long/index.lua. Its value is 'END.LONGEST': no lock ends after END, and none was granted for more
 -- than LONGEST ms. Earlier releases write only END, and read the whole value as a number.
 
--- parseHorizon returns END and LONGEST.
+-- parseHorizon returns END and LONGEST. Every connection creates the key, so it is missing only after a flush, which
+-- has also removed the locks that it covered.
 local function parseHorizon(value, now)
-  local ends, longest = string.match(value, '^(%d+)%.?(%d*)')
+  local ends, longest = string.match(value or '0', '^(%d+)%.?(%d*)')
   ends = tonumber(ends)
   return ends, ends < now and 0 or tonumber(longest) or ends - now
 end
 
+local function storeHorizon(key, ends, longest) redis.call('SET', key, string.format('%.0f.%.0f', ends, longest)) end
+
 -- extendHorizon makes the horizon, which has the given value, cover a lock that lasts for lifetime ms. END includes
--- HORIZON_SLACK so that it is rarely written. A missing key stays missing, because earlier grants are unknown.
+-- HORIZON_SLACK so that it is rarely written.
 local function extendHorizon(key, value, now, lifetime)
-  if not value then
-    return
-  end
   local ends, longest = parseHorizon(value, now)
   if ends < now + lifetime or longest < tonumber(lifetime) then
-    ends = math.max(ends, now + lifetime + HORIZON_SLACK)
-    redis.call('SET', key, string.format('%.0f.%.0f', ends, math.max(longest, lifetime)))
+    storeHorizon(key, math.max(ends, now + lifetime + HORIZON_SLACK), math.max(longest, lifetime))
   end
 end

@@ -3,9 +3,14 @@
 --
 -- Replies  CODE_GRANTED, CODE_REFUSED, CODE_OUTBID
 
-local holder, names, token, counterTTL = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4]
+local holder, names, token, counterTTL, guarded = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4], ARGV[5] == '1'
 local locks, counters = 0, names -- offsets in KEYS
+local record = KEYS[counters + names + 1] -- if guarded
 
+local refusal = guarded and checkRaise(record)
+if refusal then
+  return refusal
+end
 for i = 1, names do
   local other = redis.call('GET', KEYS[locks + i])
   if other ~= holder then

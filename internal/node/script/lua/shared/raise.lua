@@ -6,11 +6,7 @@
 local tokenText, counterTTL, guarded = ARGV[5], ARGV[6], ARGV[7] == '1'
 local record = KEYS[9] -- if guarded
 
--- A quarantined master may have reloaded the hold from a file that lacks the latest tokens.
-if guarded and string.find(redis.call('GET', record) or '', ' ', 1, true) then
-  return {CODE_REFUSED, '', PTTL_MISSING, 0}
-end
-local refusal = checkHeld()
+local refusal = guarded and checkRaise(record) or checkHeld()
 if refusal then
   return refusal
 end

@@ -16,12 +16,15 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
+// sharedLocks has a lock of each kind that admits 1,000 holders.
+var sharedLocks = map[string]func(c *locktest.Client) redlock.Locker{
+	"reader":    func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Reader() },
+	"semaphore": func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1000) },
+}
+
 // Each client is nearest to a different master, so the masters see the callers in different orders.
 func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
-	for name, lock := range map[string]func(c *locktest.Client) redlock.Locker{
-		"reader":    func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Reader() },
-		"semaphore": func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1000) },
-	} {
+	for name, lock := range sharedLocks {
 		for _, masters := range locktest.Cases(3, 5) {
 			t.Run(fmt.Sprint(name, masters), func(t *testing.T) {
 				locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
@@ -44,17 +47,72 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 						})
 					}
 					tries.Wait()
-					raises := 0
-					for _, c := range clients {
-						raises += len(c.Sent(node.Raise))
-					}
-					if raises > callers*5/4 {
+					if raises := countRaises(clients); raises > callers*5/4 {
 						t.Errorf("%d raises for %d leases", raises, callers)
 					}
 				})
 			})
 		}
 	}
+}
+
+// A master that loses its counter continues from the clock, so tokens that run ahead of it could later fall (I3). With
+// one master down, the two others must accept the same token, which makes collisions frequent.
+func TestSharedLocks_TokensDoNotOutrunClock(t *testing.T) {
+	for name, lock := range sharedLocks {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				cl.Nodes[2].Stop()
+				var callers sync.WaitGroup
+				for i := range 2 {
+					c := cl.Client()
+					c.Inject(locktest.Latency(300 * time.Microsecond))
+					c.Links[i].Inject(locktest.Latency(200 * time.Microsecond))
+					for range 25 {
+						callers.Go(func() {
+							for range locktest.Size(16, 4) {
+								lease, err := lock(c).Acquire(t.Context())
+								if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 10*ms {
+									t.Errorf("the token is %v ahead of the clock, error: %v", lead, err)
+									return
+								}
+							}
+						})
+					}
+				}
+				callers.Wait()
+			})
+		})
+	}
+}
+
+// In virtual time, rounds can be too short to spread the tokens by their duration.
+func TestSharedLocks_TokensConvergeWithoutLatency(t *testing.T) {
+	const callers = 300
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[2].Stop()
+		locktest.ScatterCounters(t, cl)
+		clients := make([]*locktest.Client, 10)
+		for i := range clients {
+			clients[i] = cl.Client()
+			clients[i].Inject(locktest.Latency(time.Nanosecond))
+		}
+		var readers sync.WaitGroup
+		for i := range callers {
+			readers.Go(func() { locktest.Acquire(t, clients[i%len(clients)].RWMutex("a").Reader()) })
+		}
+		readers.Wait()
+		if raises := countRaises(clients); raises > 12*callers {
+			t.Errorf("%d raises for %d leases", raises, callers)
+		}
+	})
+}
+
+func countRaises(clients []*locktest.Client) (n int) {
+	for _, c := range clients {
+		n += len(c.Sent(node.Raise))
+	}
+	return n
 }
 
 // The burst exceeds what the nodes can serve within the node timeout. Callers queue, and held leases stay alive.

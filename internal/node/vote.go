@@ -71,7 +71,6 @@ type Vote struct {
 	VotesSoon  bool // Quarantined: resolving may end it, as the node may be new or has waited long enough
 
 	NameIndex int           // Held, Missing, Ahead: the index into Op.Keys
-	Holders   int32         // Outbid: the number of other holders on this node
 	Number    int64         // granted Acquire: the number drawn; Outbid: the fence counter
 	Slot      int           // granted Acquire of a Semaphore: the slot
 	Holder    string        // Held: the current holder

@@ -11,25 +11,30 @@ import (
 const (
 	// maxRaises limits the rounds for one token. A second one is needed only if two holders pick the same number.
 	maxRaises = 32
-	// maxTokenSpread limits how far above the highest number a shared holder picks its token.
+	// maxTokenSpread limits how far above the highest known number a holder picks its token.
 	maxTokenSpread = 10 * time.Millisecond
 )
 
 // agreeOnToken finds a token that a majority grants to this holder alone, and that is at least every number drawn by
 // the acquire (I3). If a majority drew the highest number, that is the token. Otherwise a Raise round is needed.
 func (c *Claim) agreeOnToken(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
-	e := c.engine
 	token, agreed := highestNumber(acquired)
 	if HasMajority(agreed) {
 		c.token = token
 		return res
 	}
-	if c.primitive == node.Semaphore || c.primitive == node.Reader {
-		// Concurrent holders have drawn the adjacent numbers. Counters follow the clock in µs, so a part of the elapsed
-		// time spreads the tokens out without driving the counters ahead of it.
-		token, agreed = token+1+e.rand(1+min(e.clock.Since(start)/2, maxTokenSpread).Microseconds()), nil
+	if c.primitive == node.Semaphore || c.primitive == node.Reader { // concurrent holders have drawn adjacent numbers
+		token, agreed = c.engine.pickToken(token, start, 0), nil
 	}
 	return c.raiseToken(ctx, token, agreed, start)
+}
+
+// pickToken returns a random token above counter, which was read in the round that began at start. Counters follow the
+// clock in µs, and must not run ahead of it, or a token could fall once they are lost (I3). The range is therefore half
+// of that round's duration. In virtual time that can be zero, so a minimum range doubles with each collision.
+func (e *Engine) pickToken(counter int64, start drift.Instant, collisions int) int64 {
+	spread := min(max(e.clock.Since(start)/2, 4*time.Microsecond<<collisions), maxTokenSpread)
+	return counter + 1 + e.rand(spread.Microseconds())
 }
 
 // raiseToken asks for token on all nodes except those that have agreed already, and for a higher one if it is refused.
@@ -37,17 +42,18 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	e := c.engine
 	for attempt := 1; ; attempt++ {
 		c.token = token
+		began := e.clock.Now()
 		r := e.startRound(c.newOp(node.Raise, 0), agreed)
 		res := r.wait(ctx, c.req.Timeout)
 		if res.Won() {
 			return res
 		}
 		r.dropQueued()
-		counter, others := highestBid(res.Votes)
+		counter := highestBid(res.Votes)
 		if counter == 0 || attempt == maxRaises || res.Interrupted || e.remainingValidity(c.req.TTL, start) <= 0 {
 			return res
 		}
-		token, agreed = counter+1+e.rand(8*int64(others+1)), nil
+		token, agreed = e.pickToken(counter, began, attempt), nil
 	}
 }
 
@@ -69,13 +75,12 @@ func highestNumber(acquired *round) (number int64, nodes []bool) {
 	return number, nodes
 }
 
-// highestBid returns the highest counter for which a raise was refused, or 0, and the largest number of other holders
-// that the refusing nodes report.
-func highestBid(votes []node.Vote) (counter int64, others int32) {
+// highestBid returns the highest counter for which a raise was refused, or 0.
+func highestBid(votes []node.Vote) (counter int64) {
 	for _, v := range votes {
 		if v.Reason == node.Outbid {
-			counter, others = max(counter, v.Number), max(others, v.Holders)
+			counter = max(counter, v.Number)
 		}
 	}
-	return counter, others
+	return counter
 }

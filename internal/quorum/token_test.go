@@ -79,14 +79,14 @@ func TestToken_RejectsDuplicate(t *testing.T) {
 		ps[0].answer(0, granted(100))
 		ps[1].answer(0, granted(5))
 		synctest.Wait()
-		ps[1].answer(1, node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 100, Holders: 2})
+		ps[1].answer(1, node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 100})
 		ps[2].answer(0, granted(6))
-		ps[2].answer(1, node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 120, Holders: 1})
+		ps[2].answer(1, node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 120})
 		time.Sleep(10 * time.Millisecond)
 		synctest.Wait()
 		raise := ps[1].op(len(ps[1].asked()) - 1)
-		if raise.Kind != node.Raise || raise.Token <= 120 || raise.Token > 120+8*3+1 {
-			t.Fatalf("the next bid is %+v, want one above 120, with room for three holders", raise)
+		if raise.Kind != node.Raise || raise.Token <= 120 || raise.Token > 120+8 {
+			t.Fatalf("the next bid is %+v, want one just above 120", raise)
 		}
 		for _, p := range ps {
 			p.answer(len(p.asked())-1, node.Vote{Verdict: node.Granted})

@@ -15,7 +15,7 @@ const (
 	// name. Otherwise it is 1 if there are more holders.
 	codeRefused     = 0
 	codeGranted     = 1  // the bare code, unless the script documents a list
-	codeOutbid      = 2  // {code, counter, other holders}: the token may have been issued already
+	codeOutbid      = 2  // {code, counter}: the token may have been issued already
 	codeAhead       = 3  // {code, time left, index of the name}: another waiter's ticket or reservation comes first
 	codeTombstoned  = -1 // {code}: the call arrived after its rollback
 	codeQuarantined = -2 // {code, time left, age, state}: the master does not vote

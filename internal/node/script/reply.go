@@ -82,8 +82,8 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeTombstoned && len(n) == 1:
 		v.Reason = node.Tombstoned
 		return v, op.Kind == node.Acquire || op.Kind == node.Repair
-	case code == codeOutbid && len(n) == 3:
-		v.Reason, v.Number, v.Holders = node.Outbid, n[1], int32(min(max(n[2], 0), math.MaxInt32))
+	case code == codeOutbid && len(n) == 2:
+		v.Reason, v.Number = node.Outbid, n[1]
 		return v, op.Kind == node.Raise
 	case code == codeAhead && len(n) == 5:
 		v.Reason, v.TTL, v.NameIndex, v.Ticket, v.Position = node.Ahead, millis(n[1]), int(n[2]), n[3], int(n[4])

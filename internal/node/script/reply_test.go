@@ -23,7 +23,7 @@ func TestDecode_KnownReplies(t *testing.T) {
 		{semaphore(node.Acquire), list(3, 90, 0, 88, 2), node.Vote{Verdict: node.Refused, Reason: node.Ahead, TTL: 90 * time.Millisecond, Ticket: 88, Position: 2}},
 		{mutex(node.Acquire), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Tombstoned}},
 		{mutex(node.Repair), list(-1), node.Vote{Verdict: node.Refused, Reason: node.Tombstoned}},
-		{mutex(node.Raise), list(2, 77, 3), node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 77, Holders: 3}},
+		{mutex(node.Raise), list(2, 77), node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: 77}},
 		{mutex(node.Extend), int64(1), node.Vote{Verdict: node.Granted}},
 		{mutex(node.Release), list(0, "", -2, 0), node.Vote{Verdict: node.Refused, Reason: node.Missing}},
 		{mutex(node.Verify), list(0, "", -1, 0), node.Vote{Verdict: node.Refused, Reason: node.Held, TTL: -time.Millisecond}},
@@ -52,7 +52,7 @@ func TestDecode_RejectsUnknownReply(t *testing.T) {
 		for kind := node.Acquire; kind <= node.Dequeue; kind++ {
 			for _, reply := range []any{
 				nil, "OK", "1", true, int64(-7), int64(0), list(), list("0"), list(0), list(0, "b"), list(0, 5, "b"), list(9, "b", 5),
-				list(2, "x", 1), list(0, "b", 5), list(0, "b", 5, "0"), list(0, "b", 5, -1), list(0, "b", 5, 0, "extra"), list(0, "b", 5, 0, 88),
+				list(2, "x"), list(0, "b", 5), list(0, "b", 5, "0"), list(0, "b", 5, -1), list(0, "b", 5, 0, "extra"), list(0, "b", 5, 0, 88),
 				list(0, "b", 5, 0, 88, -1), list(0, "b", 5, 0, 88, 1, 1), list(1), list(1, 0, 0), list(1, 5, -1), list(1, 0, 1, 1),
 				list(1, 5, -1, 1), list(3, 5, -1, 88, 1), list(3, 5, 0, 88), list(-1, 5), map[any]any{}, 1.0,
 			} {
@@ -75,7 +75,7 @@ func TestDecode_RejectsReplyOfAnotherKind(t *testing.T) {
 		{node.Op{Kind: node.Acquire, Primitive: node.Reader}, int64(1)},
 		{node.Op{Kind: node.Acquire}, list(1, 77, 0)},
 		{node.Op{Kind: node.Raise}, list(-1)},
-		{node.Op{Kind: node.Extend}, list(2, 77, 3)},
+		{node.Op{Kind: node.Extend}, list(2, 77)},
 		{node.Op{Kind: node.Release}, list(3, 5, 0, 88, 1)},
 		{node.Op{Kind: node.Acquire}, list(1, 88, 2, 1)},
 		{node.Op{Kind: node.Dequeue}, list(0, "b", 5, 0)},

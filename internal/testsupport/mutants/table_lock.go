@@ -28,6 +28,12 @@ var lockMutants = []mutant{
 		"for i = 1, names do\n    local lock", "for i = 1, 1 do\n    local lock",
 		schedules(100)},
 
+	{"token: collisions drive the counter ahead of the clock", quorum + "token.go",
+		"e.pickToken(counter, began, attempt)", "e.pickToken(counter, began, maxRaises)",
+		test(redlock, "TestSharedLocks_TokensDoNotOutrunClock")},
+	{"token: the range does not grow after collisions", quorum + "token.go",
+		"4*time.Microsecond<<collisions", "8*time.Microsecond",
+		test(redlock, "TestSharedLocks_TokensConvergeWithoutLatency")},
 	{"token: the highest number wins without a majority", quorum + "token.go",
 		"if HasMajority(agreed) {", "if agreed != nil {",
 		schedules(500)},

@@ -22,7 +22,7 @@ for _, counter in ipairs(redis.call('MGET', unpack(KEYS, counters + 1, counters 
   highest = math.max(highest, tonumber(counter) or 0)
 end
 if highest >= tonumber(token) then
-  return {CODE_OUTBID, highest, 0}
+  return {CODE_OUTBID, highest}
 end
 for i = 1, names do
   storeCounter(KEYS[counters + i], token, counterTTL)

@@ -14,6 +14,6 @@ local counter, token = tonumber(redis.call('GET', fence)) or 0, tonumber(tokenTe
 if counter < token then
   advanceCounter(counter, token, counterTTL)
 elseif not takeSkipped(tokenText) then
-  return {CODE_OUTBID, counter, countOthers()}
+  return {CODE_OUTBID, counter}
 end
 return CODE_GRANTED

@@ -182,6 +182,9 @@ func (b *batch) replyAt(at time.Duration, cause error) {
 	}
 	time.AfterFunc(max(1, at-b.net.now()), func() {
 		b.setBroken(cause != nil)
+		if cause != nil {
+			b.net.history.recordFailedBatch(b.link)
+		}
 		b.deliverFrom(0, cause)
 	})
 }

@@ -60,12 +60,17 @@ func (p *Plan) reachesQuorum(client int, at time.Duration) bool {
 	}
 	good := 0
 	for i := range p.nodesOf(client) {
-		excused := slices.ContainsFunc(p.excused, func(f Fault) bool { return f.affects(at, client, i) })
-		if p.faultEnd(at, client, i, Stop, Wipe, Freeze, Cut, Slow) == 0 && !excused {
+		if p.isAvailable(client, i, at) {
 			good++
 		}
 	}
 	return good >= p.quorumOf(client)
+}
+
+// isAvailable reports whether the master can vote for the client.
+func (p *Plan) isAvailable(client, master int, at time.Duration) bool {
+	return p.faultEnd(at, client, master, Stop, Wipe, Freeze, Cut, Slow) == 0 &&
+		!slices.ContainsFunc(p.excused, func(f Fault) bool { return f.affects(at, client, master) })
 }
 
 // quorumSince returns the result of reachesQuorum and the time at which it last changed.

@@ -31,6 +31,9 @@ type History struct {
 	lossStopped  atomic.Bool // disables batch faults
 	anyVoted     atomic.Bool // some master has voted
 
+	failedAt   map[route]time.Duration // when a batch last failed
+	lostQuorum map[int]time.Duration   // by client: when failed batches last left it without a quorum
+
 	hasVoted      []bool             // by master
 	copies        map[placement]bool // every copy that was sent to a master
 	missedRelease sync.Map           // set of holders whose release failed on some master

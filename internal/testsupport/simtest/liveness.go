@@ -59,11 +59,39 @@ func (h *History) checkOrder(a *acquisition) {
 // mu.
 func (h *History) checkProgress(a *acquisition) {
 	outage, bound := h.outageUntil(), h.idleBound()
+	if h.plan.Loss > heavyLoss {
+		outage = max(outage, h.lostQuorum[a.client])
+	}
 	if outage > 0 {
 		bound = max(bound, maxBackoff)
 	}
 	if idle := h.now() - max(a.called, h.busyUntil(a), outage); idle > bound {
 		h.violatef("liveness: %v waited for %v, which was free for %v", a, a.lock, idle)
+	}
+}
+
+// heavyLoss is the rate of batch faults above which attempts can fail repeatedly, as in an outage.
+const heavyLoss = 0.05
+
+// A route is the path from a client to a master.
+type route struct{ client, master int }
+
+// recordFailedBatch records when the failures within one attempt leave a client without the healthy quorum that I9
+// requires. Since faults are random, any number of consecutive attempts can fail that way.
+func (h *History) recordFailedBatch(l *link) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p, now := h.plan, h.now()
+	h.failedAt[route{l.client, l.node}] = now
+	healthy := 0
+	for i := range p.nodesOf(l.client) {
+		at, failed := h.failedAt[route{l.client, i}]
+		if p.isAvailable(l.client, i, now) && (!failed || now-at > 2*p.timeout()) {
+			healthy++
+		}
+	}
+	if healthy < p.quorumOf(l.client) {
+		h.lostQuorum[l.client] = now
 	}
 }
 
@@ -150,8 +178,8 @@ func (h *History) idleBound() time.Duration {
 	switch {
 	case h.plan.Clients[0].Latency > 500*ms: // planHighLatency: the acquire, the raise and their confirmations
 		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
-	case h.plan.Loss > 0.05: // attempts fail repeatedly, as in an outage
-		return maxBackoff + node.TicketTTL
+	case h.plan.Loss > heavyLoss:
+		return maxBackoff
 	case lossy != faulty && h.plan.Nodes > 2: // orphaned tickets exist only on a minority
 		return 2300 * time.Millisecond
 	case troubled:

@@ -55,6 +55,7 @@ func newHistory(p *Plan) *History {
 	h := &History{
 		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{},
 		byHolder: map[string]*acquisition{}, slots: map[string][]int{},
+		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{},
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{},
 		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}

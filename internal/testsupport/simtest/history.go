@@ -131,7 +131,7 @@ func (h *History) recordVote(l *link, sent time.Duration, op *node.Op, v node.Vo
 	})
 	if op.Kind == node.Acquire {
 		h.byHolder[op.Holder] = h.byTTL[op.TTL]
-		if v.Verdict != node.Unknown {
+		if v.Verdict != node.Unknown && v.Reason != node.Tombstoned { // a quarantined master checks tombstones too
 			h.anyVoted.Store(true)
 			h.hasVoted[l.node] = true
 		}

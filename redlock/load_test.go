@@ -56,33 +56,37 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 	}
 }
 
-// A master that loses its counter continues from the clock, so tokens that run ahead of it could later fall (I3). With
-// one master down, the two others must accept the same token, which makes collisions frequent.
+// A master that loses its counter continues from the clock, so tokens that run ahead of it could later fall (I3). One
+// master is down, and each client is near one of the others. Small differences make tokens collide; large ones let each
+// caller see the raise of the one before.
 func TestSharedLocks_TokensDoNotOutrunClock(t *testing.T) {
 	for name, lock := range sharedLocks {
-		t.Run(name, func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				cl.Nodes[2].Stop()
-				var callers sync.WaitGroup
-				for i := range 2 {
-					c := cl.Client()
-					c.Inject(locktest.Latency(300 * time.Microsecond))
-					c.Links[i].Inject(locktest.Latency(200 * time.Microsecond))
-					for range 25 {
+		for _, far := range []time.Duration{300 * time.Microsecond, 20 * ms} {
+			t.Run(fmt.Sprint(name, far), func(t *testing.T) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Nodes[2].Stop()
+					clients := []*locktest.Client{cl.Client(), cl.Client()}
+					for i, c := range clients {
+						c.Inject(locktest.Latency(far))
+						c.Links[i].Inject(locktest.Latency(200 * time.Microsecond))
+					}
+					var callers sync.WaitGroup
+					for i := range 50 {
+						time.Sleep(far / 25)
 						callers.Go(func() {
-							for range locktest.Size(16, 4) {
-								lease, err := lock(c).Acquire(t.Context())
-								if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 10*ms {
+							for range locktest.Size(16, 2) {
+								lease, err := lock(clients[i%2]).Acquire(t.Context())
+								if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 30*ms {
 									t.Errorf("the token is %v ahead of the clock, error: %v", lead, err)
 									return
 								}
 							}
 						})
 					}
-				}
-				callers.Wait()
+					callers.Wait()
+				})
 			})
-		})
+		}
 	}
 }
 

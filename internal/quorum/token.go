@@ -11,7 +11,7 @@ import (
 const (
 	// maxRaises limits the rounds for one token. A second one is needed only if two holders pick the same number.
 	maxRaises = 32
-	// maxTokenSpread limits how far above the highest known number a holder picks its token.
+	// maxTokenSpread limits how far above the highest known number, and above its clock, a holder picks its token.
 	maxTokenSpread = 10 * time.Millisecond
 )
 
@@ -29,12 +29,13 @@ func (c *Claim) agreeOnToken(ctx context.Context, acquired *round, res Result, s
 	return c.raiseToken(ctx, token, agreed, start)
 }
 
-// pickToken returns a random token above counter, which was read in the round that began at start. Counters follow the
-// clock in µs, and must not run ahead of it, or a token could fall once they are lost (I3). The range is therefore half
-// of that round's duration. In virtual time that can be zero, so a minimum range doubles with each collision.
+// pickToken returns a random token above counter, which was read in the round that began at start. The range is half
+// of that round's duration in µs, so it grows with the number of competing holders. It ends shortly after the present,
+// because a lost counter continues from the clock (I3). If that leaves no room, the range doubles with each collision.
 func (e *Engine) pickToken(counter int64, start drift.Instant, collisions int) int64 {
-	spread := min(max(e.clock.Since(start)/2, 4*time.Microsecond<<collisions), maxTokenSpread)
-	return counter + 1 + e.rand(spread.Microseconds())
+	room := e.clock.Now().Wall.Add(maxTokenSpread).Sub(time.UnixMicro(counter))
+	spread := max(min(e.clock.Since(start)/2, room), 4*time.Microsecond<<collisions)
+	return counter + 1 + e.rand(min(spread, maxTokenSpread).Microseconds())
 }
 
 // raiseToken asks for token on all nodes except those that have agreed already, and for a higher one if it is refused.

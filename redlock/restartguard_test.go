@@ -237,6 +237,23 @@ func TestRestartGuard_OffWithoutInfoPermission(t *testing.T) {
 	})
 }
 
+// A mutex needs fewer commands than the check of a new connection, so an incomplete ACL can go unnoticed.
+func TestRestartGuard_DetectsRestartWithIncompleteACL(t *testing.T) {
+	t.Parallel()
+	servers := append(redistest.Start(t, 1, "--dir", t.TempDir()), redistest.Start(t, 1)...)
+	s, opts := servers[0], append(locktest.MaxTTL(time.Hour), redlock.WithRestartGuard(true))
+	first := locktest.Open(t, servers, opts...)
+	locktest.AcquireOnAll(t, first.Mutex("b"), servers) // makes the quarantine last an hour
+	locktest.WantErr(t, first.Close(), nil)
+	locktest.WantErr(t, s.DB.Save(t.Context()).Err(), nil)
+	s.Kill()
+	s.Restart()
+	s.WaitUp()
+	s.ACL(t, "default -zremrangebyscore")
+	_, err := locktest.Open(t, servers, opts...).Mutex("a").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNoQuorum)
+}
+
 // anonymousConn hides the server's run_id from scripts.
 type anonymousConn struct{ net.Conn }
 

@@ -15,7 +15,9 @@ local now, micros = clock()
 if policy == '' then
   return {currentRecord(guard, policy), 0, 0, 0, 0, 0}
 end
-removeExpired(index, now) -- first, so that a master that is out of memory accepts the connection
+-- This comes first, so that a master that is out of memory accepts the connection. It must not keep a client that lacks
+-- the permission from detecting a restart.
+pcall(removeExpired, index, now)
 
 local behind = clientMicros - (redis.call('GET', guard.detectedAt) or 0) < -MAX_SKEW_MICROS
 local record = updateRecord(guard, policy, micros, clientMicros, behind and restart == '1')

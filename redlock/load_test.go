@@ -57,35 +57,42 @@ func TestSharedLocks_NoRefusalWhileThereIsRoom(t *testing.T) {
 }
 
 // A master that loses its counter continues from the clock, so tokens that run ahead of it could later fall (I3). One
-// master is down, and each client is near one of the others. Small differences make tokens collide; large ones let each
-// caller see the raise of the one before.
+// master is down, and each client is near one of the others.
 func TestSharedLocks_TokensDoNotOutrunClock(t *testing.T) {
 	for name, lock := range sharedLocks {
-		for _, far := range []time.Duration{300 * time.Microsecond, 20 * ms} {
-			t.Run(fmt.Sprint(name, far), func(t *testing.T) {
+		for load, tt := range map[string]struct{ far, skew time.Duration }{
+			"tokens collide":                      {far: 300 * time.Microsecond},
+			"each caller sees the previous raise": {far: 20 * ms},
+			"the clients' clocks are ahead":       {far: 20 * ms, skew: time.Minute},
+		} {
+			t.Run(name+", "+load, func(t *testing.T) {
 				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 					cl.Nodes[2].Stop()
-					clients := []*locktest.Client{cl.Client(), cl.Client()}
-					for i, c := range clients {
-						c.Inject(locktest.Latency(far))
-						c.Links[i].Inject(locktest.Latency(200 * time.Microsecond))
+					clients := make([]*locktest.Client, 2)
+					for i := range clients {
+						clients[i] = cl.ClientWithClock(locktest.SkewedClock(tt.skew))
+						clients[i].Inject(locktest.Latency(tt.far))
+						clients[i].Links[i].Inject(locktest.Latency(200 * time.Microsecond))
 					}
 					var callers sync.WaitGroup
 					for i := range 50 {
-						time.Sleep(far / 25)
-						callers.Go(func() {
-							for range locktest.Size(16, 2) {
-								lease, err := lock(clients[i%2]).Acquire(t.Context())
-								if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 30*ms {
-									t.Errorf("the token is %v ahead of the clock, error: %v", lead, err)
-									return
-								}
-							}
-						})
+						time.Sleep(tt.far / 25)
+						callers.Go(func() { wantTokensNearClock(t, lock(clients[i%2])) })
 					}
 					callers.Wait()
 				})
 			})
+		}
+	}
+}
+
+func wantTokensNearClock(t *testing.T, lock redlock.Locker) {
+	t.Helper()
+	for range locktest.Size(16, 1) {
+		lease, err := lock.Acquire(t.Context())
+		if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 30*ms {
+			t.Errorf("the token is %v ahead of the clock, error: %v", lead, err)
+			return
 		}
 	}
 }

@@ -29,12 +29,15 @@ func (c *Claim) agreeOnToken(ctx context.Context, acquired *round, res Result, s
 	return c.raiseToken(ctx, token, agreed, start)
 }
 
-// pickToken returns a random token above counter, which was read in the round that began at start. The range is half
-// of that round's duration in µs, so it grows with the number of competing holders. It ends shortly after the present,
-// because a lost counter continues from the clock (I3). If that leaves no room, the range doubles with each collision.
+// pickToken returns a random token above counter, for an acquire that began at start. The range is half of the elapsed
+// time in µs, so it grows with the number of competing holders. It ends shortly after the present, because a lost
+// counter continues from the clock (I3). If that leaves no room, the range doubles with each collision.
 func (e *Engine) pickToken(counter int64, start drift.Instant, collisions int) int64 {
-	room := e.clock.Now().Wall.Add(maxTokenSpread).Sub(time.UnixMicro(counter))
-	spread := max(min(e.clock.Since(start)/2, room), 4*time.Microsecond<<collisions)
+	spread := 4 * time.Microsecond << collisions
+	if counter >= start.Wall.UnixMicro() { // otherwise the nodes have rejected this client's clock as too far ahead
+		room := e.clock.Now().Wall.Add(maxTokenSpread).Sub(time.UnixMicro(counter))
+		spread = max(spread, min(e.clock.Since(start)/2, room))
+	}
 	return counter + 1 + e.rand(min(spread, maxTokenSpread).Microseconds())
 }
 
@@ -43,7 +46,6 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	e := c.engine
 	for attempt := 1; ; attempt++ {
 		c.token = token
-		began := e.clock.Now()
 		r := e.startRound(c.newOp(node.Raise, 0), agreed)
 		res := r.wait(ctx, c.req.Timeout)
 		if res.Won() {
@@ -54,7 +56,7 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 		if counter == 0 || attempt == maxRaises || res.Interrupted || e.remainingValidity(c.req.TTL, start) <= 0 {
 			return res
 		}
-		token, agreed = e.pickToken(counter, began, attempt), nil
+		token, agreed = e.pickToken(counter, start, attempt), nil
 	}
 }
 

@@ -88,6 +88,40 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 	})
 }
 
+// The second master grants an extension, reloads the old expiry, and grants the confirmation. By then the first has
+// lost the lock, so the two never had the new expiry at the same time.
+func TestSlowRound_RestartedMasterGivesNoSecondGrant(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		const gap = 2 * time.Second
+		c, rival := cl.SlowClient(), cl.Client()
+		c.Links[2].Inject(locktest.Disconnect)
+		l := locktest.Acquire(t, c.Mutex("a"))
+		time.Sleep(time.Minute - ttl)
+		for i, link := range c.Links[:2] {
+			var rounds atomic.Int32
+			link.Inject(locktest.Only(node.Extend, func(*node.Op) locktest.Fault {
+				if int(rounds.Add(1)) == i+1 {
+					return locktest.Fault{Delay: gap}
+				}
+				return locktest.Fault{}
+			}))
+		}
+		time.AfterFunc(ms, func() {
+			locktest.RestartEmpty(cl.Nodes[1])
+			reload := c.Sent(node.Acquire)[0].Op
+			reload.Kind, reload.Guard, reload.Cache, reload.TTL = node.Repair, nil, nil, ttl
+			cl.Nodes[1].Run(&reload)
+			_, _ = rival.Health(t.Context())
+		})
+		time.AfterFunc(gap+ms, func() {
+			locktest.RestartEmpty(cl.Nodes[0])
+			_, _ = rival.Health(t.Context())
+		})
+		_ = l.Extend(t.Context(), time.Minute) // either result is safe if the lease is exclusive
+		locktest.WantExclusive(t, l, rival, time.Second)
+	})
+}
+
 // The first two masters agree on a token, but a rival holds the lock before the third has seen the acquire.
 func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -10,9 +10,15 @@ import (
 // overlap decides whether the grants of a winning round count together. In a round that takes longer than maxRoundSpan,
 // one node can grant, restart and leave quarantine before the next has seen the lock. Such a round is repeated until a
 // majority has granted twice, which shows that they all held the lock when the last round began. Every round that fails
-// to show this adds a node to granted or follows a repair, so there are few. The zero value is ready to use.
+// to show this adds a node to granted or follows a repair or restart, so there are few. The zero value is ready to use.
 type overlap struct {
-	granted []*node.Call // by node: the call that had set the lock at its last grant; a repair replaces it
+	granted []grant // the last one of each node
+}
+
+// grant describes how a node had the lock. Two grants are equal if the node has kept the lock in between.
+type grant struct {
+	setter   *node.Call // the call that had set the lock; a repair replaces it
+	restarts int32      // after a restart, the node may have reloaded the lock with an older expiry
 }
 
 // isSlow reports whether a round that began at start needs confirmation.
@@ -56,7 +62,7 @@ func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
 		return true
 	}
 	if o.granted == nil {
-		o.granted = make([]*node.Call, len(r.calls))
+		o.granted = make([]grant, len(r.calls))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +70,8 @@ func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
 	for i := range r.calls {
 		if v, _ := r.calls[i].Vote(); v.Verdict == node.Granted {
 			setter := c.states[i].last
-			twice[i], o.granted[i] = o.granted[i] == setter, setter
+			twice[i] = o.granted[i] == grant{setter, r.engine.guard.Restarts()}
+			o.granted[i] = grant{setter, r.restarts}
 		}
 	}
 	return HasMajority(twice)

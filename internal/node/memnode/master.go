@@ -134,7 +134,11 @@ func (m *Master) run(op *node.Op) node.Vote { return m.runBatch([]*node.Op{op})[
 
 // runBatch executes a result of [script.NextBatch]. The caller holds mu.
 func (m *Master) runBatch(ops []*node.Op) []node.Vote {
-	switch op := ops[0]; {
+	op := ops[0]
+	if op.Guard.Enabled() {
+		op.Guard.ObserveRunID(m, m.store.runID)
+	}
+	switch {
 	case op.Kind == node.Check:
 		m.checkedKey = op.Guard.Record
 	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // redisnode does this check at login

@@ -59,7 +59,8 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 		if err := r.register(id, n); err != nil {
 			return err
 		}
-		check.Guard.Connected(m)
+		guard.ObserveRunID(n, id)
+		guard.Connected(m)
 	} else if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
 		return r.reportMissingID(ctx, conn, n)
 	}

@@ -160,3 +160,22 @@ func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 		})
 	}
 }
+
+// With save points, which are the default, a flush saves and resets the count of changes. Only the time of that save
+// then distinguishes it from a restart.
+func TestQuarantine_EarlyFlushIsNotBackdated(t *testing.T) {
+	t.Parallel()
+	start := time.Now().Truncate(time.Second)
+	flushed, now := start.Add(1800*time.Millisecond), start.Add(2100*time.Millisecond)
+	s, clock := redistest.StartStill(t, start)
+	clock.Set(flushed)
+	s.DB.Save(t.Context())
+	clock.Set(now)
+	redistest.Eventually(t, "the server knows its age", func() bool {
+		return strings.Contains(s.DB.Info(t.Context(), "server").Val(), "uptime_in_seconds:2")
+	})
+	op := &node.Op{Kind: node.Check, Guard: node.NewRestartGuard("x", time.Minute), Floor: now.UnixMicro()}
+	if since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine(); since.Before(flushed) {
+		t.Errorf("the quarantine counts from %v before the flush", flushed.Sub(since))
+	}
+}

@@ -30,7 +30,7 @@ local function timeSinceRestart(record, micros)
   local info = redis.pcall('INFO')
   local uptime, changes, saved = string.match(type(info) == 'string' and info or '', 'uptime_in_seconds:(%d+).-' ..
     'rdb_changes_since_last_save:(%d+).-rdb_last_save_time:(%d+).-role:master.-master_replid2:0+%s')
-  if uptime and (record ~= '' or changes == '0' and saved + uptime <= micros / 1000000 + 1) then
+  if uptime and (record ~= '' or changes == '0' and saved + uptime <= micros / 1000000) then
     return math.max(0, uptime - 1) * 1000000
   end
   return 0

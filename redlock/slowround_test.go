@@ -122,6 +122,32 @@ func TestSlowRound_RestartedMasterGivesNoSecondGrant(t *testing.T) {
 	})
 }
 
+// The third master restarts with its data during every round. If its vote comes first, no majority ever grants twice;
+// the lease must then end and release the lock.
+func TestSlowRound_CrashLoop(t *testing.T) {
+	const trip = 1100 * ms
+	for delay, want := range map[time.Duration]error{2 * trip: nil, 0: redlock.ErrLeaseLost} {
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.SlowClient()
+			l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+			for i, d := range []time.Duration{trip, trip + ms, delay} {
+				c.Links[i].Inject(locktest.Latency(d))
+			}
+			for range 120 {
+				cl.Nodes[2].Stop()
+				cl.Nodes[2].Start()
+				time.Sleep(time.Second)
+			}
+			locktest.WantErr(t, context.Cause(l.Context()), want)
+			if want != nil {
+				cl.WantFree()
+			}
+			c.Inject(nil)
+			time.Sleep(2 * trip) // for the calls in flight
+		})
+	}
+}
+
 // The first two masters agree on a token, but a rival holds the lock before the third has seen the acquire.
 func TestSlowRound_TokenExceedsThatOfOvertakingRival(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -2,10 +2,8 @@ package node
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,8 +23,6 @@ type RestartGuard struct {
 	maxTTL               time.Duration
 	oldPolicy, newPolicy string // see QuarantinePolicy
 	voted                atomic.Bool
-	runIDs               sync.Map // by master: its last run_id
-	restarts             atomic.Int32
 }
 
 // NewRestartGuard returns the guard for a key prefix. maxTTL is the length of a quarantine that the other masters
@@ -55,22 +51,6 @@ func (g *RestartGuard) Connected(state *RestartState) {
 	if state != nil && state.Record.Unresolved() && g.OnUnresolved != nil {
 		g.OnUnresolved()
 	}
-}
-
-// ObserveRunID records the run_id of a master, before any operation is sent to that process.
-func (g *RestartGuard) ObserveRunID(master fmt.Stringer, runID string) {
-	if last, seen := g.runIDs.Swap(master, runID); seen && last != runID {
-		g.restarts.Add(1)
-	}
-}
-
-// Restarts returns how often a master's run_id has changed. While the result stays the same, all replies of a master
-// come from one process.
-func (g *RestartGuard) Restarts() int32 {
-	if g == nil {
-		return 0
-	}
-	return g.restarts.Load()
 }
 
 // ObserveVote records the reply to an acquire. After any usable vote, the client knows that the masters are not new.

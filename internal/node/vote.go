@@ -76,6 +76,7 @@ type Vote struct {
 	Holder    string        // Held: the current holder
 	TTL       time.Duration // Held, Ahead, Quarantined: how much longer that lasts; negative means forever
 	Err       error         // Unknown: the cause
+	RunID     string        // identifies the server process that has replied; empty if unknown
 
 	// For an Enqueue, and for a refused Acquire that left its ticket:
 	Ticket   int64 // the ticket's number on this node

@@ -39,8 +39,10 @@ type Extension struct {
 
 	// A slow round is repeated: see overlap. Only the caller's goroutine uses these fields.
 	latest    *Extension // the last repetition, or the extension itself
+	repeats   int
 	grants    overlap
 	confirmed bool
+	final     bool // latest was won, and is not repeated
 }
 
 // Began returns when the first round was sent.
@@ -66,14 +68,17 @@ func (x *Extension) Ready(elapsed time.Duration) bool {
 }
 
 // repeatIfSlow starts another round if the last one was won but needs confirmation, and reports whether it did.
+// It gives up after a repetition for each node, as a node that keeps restarting could prolong the lock forever.
 func (x *Extension) repeatIfSlow() bool {
-	if x.confirmed || !x.latest.round.isWon() {
+	if x.final || !x.latest.round.isWon() {
 		return false
 	}
-	if x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start); !x.confirmed {
+	x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start)
+	if x.final = x.confirmed || x.repeats == len(x.round.calls); !x.final {
+		x.repeats++
 		x.latest = x.claim.startExtension(x.ttl)
 	}
-	return !x.confirmed
+	return !x.final
 }
 
 // Wait blocks until the extension is decided, it times out, or ctx is done. The extension succeeds only if a majority
@@ -89,7 +94,9 @@ func (x *Extension) Wait(ctx context.Context) Result {
 			return res
 		}
 		if !x.repeatIfSlow() {
-			return e.withValidity(res, x.ttl, x.start)
+			res = e.withValidity(res, x.ttl, x.start)
+			res.Late = res.Late || !x.confirmed
+			return res
 		}
 	}
 }

@@ -17,8 +17,8 @@ type overlap struct {
 
 // grant describes how a node had the lock. Two grants are equal if the node has kept the lock in between.
 type grant struct {
-	setter   *node.Call // the call that had set the lock; a repair replaces it
-	restarts int32      // after a restart, the node may have reloaded the lock with an older expiry
+	setter *node.Call // the call that had set the lock; a repair replaces it
+	runID  string     // after a restart, the node may have reloaded the lock with an older expiry
 }
 
 // isSlow reports whether a round that began at start needs confirmation.
@@ -69,9 +69,8 @@ func (o *overlap) confirmedBy(c *Claim, r *round, start drift.Instant) bool {
 	twice := make([]bool, len(r.calls))
 	for i := range r.calls {
 		if v, _ := r.calls[i].Vote(); v.Verdict == node.Granted {
-			setter := c.states[i].last
-			twice[i] = o.granted[i] == grant{setter, r.engine.guard.Restarts()}
-			o.granted[i] = grant{setter, r.restarts}
+			g := grant{c.states[i].last, v.RunID}
+			twice[i], o.granted[i] = o.granted[i] == g, g
 		}
 	}
 	return HasMajority(twice)

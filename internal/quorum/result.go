@@ -13,7 +13,7 @@ type Result struct {
 	Tally
 	Votes       []node.Vote   // by node; nil if the round was won
 	Interrupted bool          // the caller gave up before the round was decided
-	Late        bool          // a majority granted, but no validity remains
+	Late        bool          // a majority granted, but too slowly to leave a valid lease
 	Scattered   bool          // a majority granted different slots, so the semaphore is not full
 	Younger     bool          // failed acquire: an older attempt held some of the nodes
 	RoundTrip   time.Duration // failed acquire: how long the votes of its first round took

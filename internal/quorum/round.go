@@ -19,8 +19,6 @@ type round struct {
 	acquire *node.Op      // nil unless the round is an acquire
 	args    node.ArgCache // of an acquire or release
 
-	restarts int32 // [node.RestartGuard.Restarts] at the start
-
 	mu         sync.Mutex
 	tally      Tally
 	awaitAll   bool          // decide only when every node has replied
@@ -40,7 +38,6 @@ func (e *Engine) makeRound() round {
 	n := len(e.nodes)
 	return round{
 		engine: e, calls: make([]node.Call, n), tally: NewTally(n), decided: make(chan struct{}), noReplyErr: ErrNotAwaited,
-		restarts: e.guard.Restarts(),
 	}
 }
 

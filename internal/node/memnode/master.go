@@ -134,11 +134,7 @@ func (m *Master) run(op *node.Op) node.Vote { return m.runBatch([]*node.Op{op})[
 
 // runBatch executes a result of [script.NextBatch]. The caller holds mu.
 func (m *Master) runBatch(ops []*node.Op) []node.Vote {
-	op := ops[0]
-	if op.Guard.Enabled() {
-		op.Guard.ObserveRunID(m, m.store.runID)
-	}
-	switch {
+	switch op := ops[0]; {
 	case op.Kind == node.Check:
 		m.checkedKey = op.Guard.Record
 	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // redisnode does this check at login
@@ -151,7 +147,11 @@ func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 	if err != nil {
 		return slices.Repeat([]node.Vote{failed(err)}, len(ops))
 	}
-	return script.DecodeBatch(nil, ops, reply, failed)
+	votes := script.DecodeBatch(nil, ops, reply, failed)
+	for i := range votes {
+		votes[i].RunID = m.store.runID
+	}
+	return votes
 }
 
 // Evict removes key, as Redis may under memory pressure.

@@ -16,15 +16,15 @@ var errSlowLogin = errors.New("the login timed out: check the credentials provid
 // login connects, authenticates and identifies the server. go-redis performs the handshake, since it understands all of
 // the user's options. It cannot write while awaiting replies, so redigo then takes over to pipeline the commands.
 func (n *Node) login(ctx context.Context) (conn, error) {
-	identified := false
+	identified, runID := false, ""
 	opt := *n.opt
-	opt.OnConnect = func(ctx context.Context, conn *redis.Conn) error {
+	opt.OnConnect = func(ctx context.Context, conn *redis.Conn) (err error) {
 		if n.opt.OnConnect != nil { // first, since it may authenticate
 			if err := n.opt.OnConnect(ctx, conn); err != nil {
 				return err
 			}
 		}
-		err := n.registry.identify(ctx, conn, n)
+		runID, err = n.registry.identify(ctx, conn, n)
 		identified = err == nil
 		return err
 	}
@@ -42,13 +42,14 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 		return nil, err
 	}
 	_ = s.SetDeadline(time.Time{}) // clear the deadline left by go-redis
-	return &nodeConn{newRESPConn(s), n}, nil
+	return &nodeConn{newRESPConn(s), n, runID}, nil
 }
 
 // nodeConn is a node's dedicated connection.
 type nodeConn struct {
 	*respConn
-	node *Node
+	node  *Node
+	runID string // of the server; empty if it does not tell
 }
 
 // Receive returns the next reply, and adds the remedy to an error.

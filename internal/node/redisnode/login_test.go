@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -161,4 +162,26 @@ func TestLogin_SlowProviderGetsThrough(t *testing.T) {
 		time.Sleep(18 * nodeTimeout)
 		wantReply(t, n, 0)
 	})
+}
+
+func TestLogin_VotesNameServerProcess(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	n := openNode(t, s)
+	runID := func() string {
+		var v node.Vote
+		redistest.Eventually(t, "the master replies", func() bool {
+			v = nodetest.Ask(n, op(node.Verify, "a", "holder"))
+			return v.Verdict == node.Refused
+		})
+		return v.RunID
+	}
+	first := runID()
+	s.DB.ClientKillByFilter(t.Context(), "TYPE", "normal")
+	reconnected := runID()
+	s.Kill()
+	s.Restart()
+	if restarted := runID(); reconnected != first || restarted == first {
+		t.Errorf("run_id %q, then %q after reconnecting, and %q after a restart", first, reconnected, restarted)
+	}
 }

@@ -33,6 +33,7 @@ type conn interface {
 type pipelinedConn struct {
 	queue  *sendQueue
 	conn   conn
+	runID  string // for the votes
 	writer script.Writer
 	reader sync.WaitGroup
 	ops    []*node.Op // scratch space of send
@@ -59,6 +60,9 @@ type sentCall struct {
 
 func newPipelinedConn(q *sendQueue, c conn) *pipelinedConn {
 	p := &pipelinedConn{queue: q, conn: c, inflight: make(chan sentCall, maxInflight)}
+	if own, ok := c.(*nodeConn); ok {
+		p.runID = own.runID
+	}
 	p.reader.Go(p.readLoop)
 	return p
 }
@@ -178,6 +182,7 @@ func (b *replyBatch) take(inflight <-chan sentCall) {
 func (p *pipelinedConn) handleReply(b *replyBatch, reply any) (err error) {
 	b.votes = script.DecodeBatch(b.votes[:0], b.ops, reply, p.errorVote)
 	for i := range b.votes {
+		b.votes[i].RunID = p.runID
 		if b.votes[i].Delivery != node.Replied {
 			err = b.votes[i].Err
 		}

@@ -40,7 +40,7 @@ type ServerRegistry struct {
 
 // identify is the last step of a login. It registers the server's run_id, detects its slot mode and checks whether it
 // may have lost locks. Without permission to read the run_id, duplicate servers go undetected.
-func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node) error {
+func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node) (runID string, err error) {
 	guard := cmp.Or(r.unguarded.Load(), r.Guard, &node.RestartGuard{})
 	check := &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}
 	p := conn.Pipeline()
@@ -49,22 +49,21 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 	_, _ = p.Exec(ctx) // each command has its own error
 	reply, err := checked.Result()
 	if replied, permanent := classifyError(err); err != nil && (!replied || !permanent || redis.IsAuthError(err)) {
-		return err
+		return "", err
 	}
 	if err := r.detectSlots(ctx, conn, n, crossed.Err()); err != nil {
-		return err
+		return "", err
 	}
 	if m := script.Decode(check, reply).Restart; m != nil && m.Record != "" {
-		id, _, _ := strings.Cut(string(m.Record), " ")
-		if err := r.register(id, n); err != nil {
-			return err
+		runID, _, _ = strings.Cut(string(m.Record), " ")
+		if err := r.register(runID, n); err != nil {
+			return "", err
 		}
-		guard.ObserveRunID(n, id)
-		guard.Connected(m)
+		check.Guard.Connected(m)
 	} else if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
-		return r.reportMissingID(ctx, conn, n)
+		return "", r.reportMissingID(ctx, conn, n)
 	}
-	return nil
+	return runID, nil
 }
 
 // reportMissingID finds out why a script could not identify the server. It fails only if the connection does.

@@ -107,6 +107,7 @@ func EdgeCases(t *testing.T, n node.Node) {
 		{"a mutex draws a number", acquire("b"), drew(ahead + 11)},
 		{"and another", acquire("b"), drew(ahead + 12)},
 		{"which is above the readers' records", reader(node.Raise, "f", 11), refused(node.Outbid)},
+		{"and ends the use of numbers that they skipped", reader(node.Raise, "f", 7), refused(node.Outbid)},
 		{"a raise beyond it", reader(node.Raise, "f", 20), granted},
 		{"does not make it look skipped", reader(node.Raise, "g", 11), refused(node.Outbid)},
 	} {

@@ -33,7 +33,10 @@ local function coverToken(token, counterTTL)
 end
 
 -- takeSkipped gives out a number that the counter has skipped. It returns false for any other number.
-local function takeSkipped(number)
+local function takeSkipped(counter, number)
+  if not redis.call('ZSCORE', issued, decimal(counter)) then -- an exclusive holder may have had a higher token since
+    return false
+  end
   local below = redis.call('ZCOUNT', issued, '-inf', number)
   return below > 0 and below < redis.call('ZCARD', issued) and redis.call('ZADD', issued, number, number) == 1
 end

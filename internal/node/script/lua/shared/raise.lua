@@ -13,7 +13,7 @@ end
 local counter, token = tonumber(redis.call('GET', fence)) or 0, tonumber(tokenText)
 if counter < token then
   advanceCounter(counter, token, counterTTL)
-elseif not takeSkipped(tokenText) then
+elseif not takeSkipped(counter, tokenText) then
   return {CODE_OUTBID, counter}
 end
 return CODE_GRANTED

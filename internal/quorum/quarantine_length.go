@@ -8,8 +8,8 @@ import (
 )
 
 // minQuarantine lets every clock pass the tokens that a node has lost. A token can come from a client whose clock is a
-// second ahead of the node's, plus its random offset, and the next one from a client that is a second behind.
-const minQuarantine = 2*time.Second + maxTokenSpread
+// second ahead of the node's, and the next one from a client that is a second behind.
+const minQuarantine = 2 * time.Second
 
 // restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
 type restartStates struct {

@@ -132,8 +132,8 @@ func WithFair(on bool) Option {
 }
 
 // WithFenceIdleTTL sets how long the masters keep the fencing counter of an unused name. The default is 7 days; 0 means
-// forever. After a counter expires, tokens still increase provided that the clocks of clients and masters differ by
-// less than d.
+// forever. After a counter expires, tokens still increase provided that d exceeds the clock skew among clients and
+// masters, plus the latency of an acquire.
 func WithFenceIdleTTL(d time.Duration) Option {
 	return durationOption("WithFenceIdleTTL", d, func(c *lockConfig) *time.Duration { return &c.fenceIdle })
 }

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -209,6 +210,35 @@ func TestSlowRound_ReloadedLockDoesNotConfirm(t *testing.T) {
 		locktest.WantErr(t, <-rivalErr, nil)
 		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
+}
+
+// The first master grants the rival's acquire, restarts, and is repaired by the holder. It must not replace the middle
+// master, which grants that acquire once the holder's key has expired there.
+func TestQuarantine_LostGrantBlocksExtension(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			holder, rival, middle := cl.ShortTTLClient(), cl.ShortTTLClient(), n/2
+			for _, link := range holder.Links[:middle] {
+				link.Inject(locktest.Disconnect)
+			}
+			first := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(300*ms), redlock.WithAutoExtend(true)))
+			time.Sleep(ms)
+			rival.Links[middle].Inject(locktest.Latency(480 * ms))
+			time.AfterFunc(ms, func() {
+				locktest.RestartEmpty(cl.Nodes[0])
+				holder.Links[0].Inject(nil)
+			})
+			time.AfterFunc(120*ms, func() { holder.Links[middle].Inject(locktest.Disconnect) })
+			locktest.Acquire(t, newLock(rival.Client, redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})))
+			if first.Validity() > 0 {
+				t.Fatal("two holders")
+			}
+			if err := context.Cause(first.Context()); !strings.Contains(err.Error(), "repaired lock does not count yet") {
+				t.Errorf("the error does not explain the loss: %v", err)
+			}
+			rival.Inject(nil)
+		})
+	}
 }
 
 func TestQuarantine_RefusesRaise(t *testing.T) {

@@ -108,9 +108,6 @@ func (c *Claim) sendAcquire(op *node.Op) *acquisition {
 func (a *acquisition) Reply(call *node.Call) {
 	v := a.engine.observeReply(call)
 	a.engine.guard.ObserveVote(v)
-	if v.Unresolved {
-		a.engine.ResolveQuarantine()
-	}
 	c := a.claim
 	a.countVote(c.effectiveVerdict(call, v))
 	c.mu.Lock()

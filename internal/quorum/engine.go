@@ -84,12 +84,16 @@ func (e *Engine) Stop() error {
 // before the first operation.
 func (e *Engine) OnReply(f func(i int, k node.Kind, v node.Vote)) { e.onReply = f }
 
-// observeReply records whether the node is responsive, reports its vote to onReply, and returns the vote.
+// observeReply records whether the node is responsive, reports its vote to onReply, starts resolving its quarantine if
+// necessary, and returns the vote.
 func (e *Engine) observeReply(c *node.Call) node.Vote {
 	v, _ := c.Vote()
 	e.unresponsive[c.Node].Store(v.Delivery != node.Replied)
 	if e.onReply != nil {
 		e.onReply(c.Node, c.Op.Kind, v)
+	}
+	if v.Unresolved {
+		e.ResolveQuarantine()
 	}
 	return v
 }

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -22,6 +23,7 @@ func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.newOp(node.Repair, ttl)}
 	x.latest = x
 	op := c.newOp(node.Extend, ttl)
+	op.Floor = x.start.Wall.UnixMicro()
 	for i, n := range e.nodes {
 		x.round.send(n, i, op, x)
 	}
@@ -91,6 +93,7 @@ func (x *Extension) Wait(ctx context.Context) Result {
 		res := r.wait(ctx, x.claim.req.Timeout)
 		if !res.Won() {
 			r.dropQueued()
+			x.claim.explainExtension(res.Votes)
 			return res
 		}
 		if !x.repeatIfSlow() {
@@ -104,10 +107,10 @@ func (x *Extension) Wait(ctx context.Context) Result {
 // Reply implements [node.Receiver].
 func (x *Extension) Reply(call *node.Call) {
 	v := x.round.engine.observeReply(call)
-	x.round.countVote(v.Verdict)
 	c := x.claim
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	x.round.countVote(c.extensionVote(call.Node, v).Verdict)
 	if v.Verdict != node.Unknown {
 		c.states[call.Node].lost = v.Reason == node.Missing
 	}
@@ -118,5 +121,25 @@ func (x *Extension) Reply(call *node.Call) {
 		if c.states[i].lost {
 			c.repairNode(i, x.repair)
 		}
+	}
+}
+
+var errRecentRepair = errors.New("it lost its data less than a second ago, so the repaired lock does not count yet")
+
+// extensionVote returns how the reply v of node i counts. A repair that follows a recent data loss may have replaced a
+// rival's grant, which still counts in the rival's round (I1). The caller holds mu.
+func (c *Claim) extensionVote(i int, v node.Vote) node.Vote {
+	if v.RecentLoss && c.states[i].repaired {
+		return node.Failed(errRecentRepair, false)
+	}
+	return v
+}
+
+// explainExtension replaces the replies to a failed extension with how they have counted.
+func (c *Claim) explainExtension(votes []node.Vote) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, v := range votes {
+		votes[i] = c.extensionVote(i, v)
 	}
 }

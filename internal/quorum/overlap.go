@@ -7,7 +7,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// overlap decides whether the grants of a winning round count together. In a round that takes longer than maxRoundSpan,
+// overlap decides whether the grants of a winning round count together. In a round that exceeds [node.MaxRoundSpan],
 // one node can grant, restart and leave quarantine before the next has seen the lock. Such a round is repeated until a
 // majority has granted twice, which shows that they all held the lock when the last round began. Every round that fails
 // to show this adds a node to granted or follows a repair or restart, so there are few. The zero value is ready to use.
@@ -23,7 +23,7 @@ type grant struct {
 
 // isSlow reports whether a round that began at start needs confirmation.
 func (e *Engine) isSlow(start drift.Instant) bool {
-	return e.guard.Enabled() && e.clock.Since(start) > maxRoundSpan
+	return e.guard.Enabled() && e.clock.Since(start) > node.MaxRoundSpan
 }
 
 // confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.

@@ -8,12 +8,7 @@ import (
 )
 
 const (
-	// maxRoundSpan is how long a round may take for its votes to count together. A node that has lost locks is
-	// quarantined until they expire. The other nodes know when that is, except for a round still in flight, so their
-	// replies count only once the quarantine has lasted maxRoundSpan.
-	maxRoundSpan = time.Second
-
-	// minCheckInterval is the initial delay between Check rounds. It doubles up to maxRoundSpan.
+	// minCheckInterval is the initial delay between Check rounds. It doubles up to node.MaxRoundSpan.
 	minCheckInterval = 3 * time.Millisecond
 
 	// maxTries is how many times a node is asked before a quarantine is resolved without it, or copying is abandoned.
@@ -73,7 +68,7 @@ func (e *Engine) resolveQuarantines() {
 			return &node.Op{
 				Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(),
 				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, Lifetime: resolutions[i].Lifetime,
-				RestartQuarantine: delay == maxRoundSpan,
+				RestartQuarantine: delay == node.MaxRoundSpan,
 			}
 		})
 		states := newRestartStates(res.Votes, e.clock.Since(start))
@@ -88,7 +83,7 @@ func (e *Engine) resolveQuarantines() {
 		case decided == 0:
 			select {
 			case <-time.After(delay):
-				delay = min(2*delay, maxRoundSpan)
+				delay = min(2*delay, node.MaxRoundSpan)
 			case <-e.draining:
 				return
 			}

@@ -32,7 +32,7 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 		return 0, true
 	}
 	n, state := len(s.nodes), s.nodes[i]
-	if state.Age < s.took+maxRoundSpan { // the others may not have seen a round that was in flight
+	if state.Age < s.took+node.MaxRoundSpan { // the others may not have seen a round that was in flight
 		return 0, false
 	}
 	// This many informed nodes intersect every quorum that included node i, even that of a client with one node more or
@@ -41,12 +41,12 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	enough := informed >= min(Size(n), n-1)
 	_, maxTTL := state.Record.Quarantine()
 	switch {
-	case enough && state.Behind <= maxRoundSpan: // a clock that is behind expires locks early once it is corrected
+	case enough && state.Behind <= node.MaxRoundSpan: // a clock that is behind expires locks early once it is corrected
 	case state.Age <= maxTTL:
 		return 0, false
 	case s.replies() < Size(n), s.replies() < n && !retried: // only a missing node may know of a long lock
 		return 0, false
-	case state.Behind > maxRoundSpan: // the clocks disagree, so Age may be too large
+	case state.Behind > node.MaxRoundSpan: // the clocks disagree, so Age may be too large
 		left = max(left, s.remainingLifetime(state.Age))
 	default:
 		left = s.remainingLifetime(state.Age)

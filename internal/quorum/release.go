@@ -108,7 +108,7 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 		retries.markResponsive()
 	}
 	rel.unanswered = v.Delivery != node.Replied
-	if settled && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > maxRoundSpan {
+	if settled && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
 		rel.releaseCopies()
 	}
 	switch {

@@ -24,7 +24,7 @@ func (c *Claim) repairNode(i int, op *node.Op) {
 		return
 	}
 	s.addCall(&node.Call{Op: op, Node: i})
-	s.lost = false
+	s.lost, s.repaired = false, true
 	c.engine.nodes[i].Put(s.last)
 }
 

@@ -63,6 +63,7 @@ var constants = map[string]any{
 	"TICKET_TTL":         node.TicketTTL.Milliseconds(),
 	"MIN_HEARTBEAT":      node.TicketTTL.Milliseconds() / 2, // see queue.lua
 	"RESERVATION_TTL":    node.ReservationTTL.Milliseconds(),
+	"MAX_ROUND_SPAN":     node.MaxRoundSpan.Milliseconds(),
 	"MAX_SKEW_MICROS":    time.Second.Microseconds(),     // clock readings this close count as agreeing
 	"HORIZON_SLACK":      time.Second.Milliseconds(),     // see horizon.lua
 	"ISSUED_WINDOW":      2 * time.Second.Milliseconds(), // see shared/issued.lua

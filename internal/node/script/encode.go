@@ -66,11 +66,18 @@ func raiseArgs(op *node.Op, w *Writer) {
 	w.add(op.Token, op.CounterTTL.Milliseconds(), flag(op.Guard.Enabled()))
 }
 
-// extendArgs appends the arguments of an extension or a repair.
-func extendArgs(op *node.Op, w *Writer) {
+func repairArgs(op *node.Op, w *Writer) {
 	w.add(op.TTL.Milliseconds(), op.Token, op.CounterTTL.Milliseconds())
 	if op.Guard.Enabled() {
 		w.add(op.Lifetime.Milliseconds())
+	}
+}
+
+func extendArgs(op *node.Op, w *Writer) {
+	repairArgs(op, w)
+	if op.Guard.Enabled() {
+		w.addInterned(op.Guard.QuarantinePolicy())
+		w.add(op.Floor)
 	}
 }
 

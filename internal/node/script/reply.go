@@ -88,6 +88,9 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeAhead && len(n) == 5:
 		v.Reason, v.TTL, v.NameIndex, v.Ticket, v.Position = node.Ahead, millis(n[1]), int(n[2]), n[3], int(n[4])
 		return v, op.Kind == node.Acquire && isIndex(n[2]) && isIndex(n[4])
+	case code == codeGranted && len(n) == 2:
+		v.Verdict, v.RecentLoss, v.Unresolved = node.Granted, true, n[1] != quarantineResolved
+		return v, op.Kind == node.Extend
 	case code == codeGranted && len(n) == 3:
 		v.Verdict, v.Number, v.Slot = node.Granted, n[1], int(n[2])
 		return v, op.Kind == node.Acquire && op.Primitive != node.Mutex && n[1] > 0 && isIndex(n[2])

@@ -195,7 +195,7 @@ func diffVotes(op *node.Op, a, b node.Vote) string {
 		return "the verdicts differ"
 	case a.Holder != b.Holder || a.NameIndex != b.NameIndex || a.Slot != b.Slot:
 		return "the holders differ"
-	case a.Unresolved != b.Unresolved || a.VotesSoon != b.VotesSoon:
+	case a.Unresolved != b.Unresolved || a.RecentLoss != b.RecentLoss || a.VotesSoon != b.VotesSoon:
 		return "only one may vote soon"
 	case a.TTL != b.TTL:
 		return "the TTLs differ"

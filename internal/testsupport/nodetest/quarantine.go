@@ -26,7 +26,9 @@ func Quarantine(t *testing.T, n node.Node, evict func(key string)) {
 				Kind: kind, Primitive: p, Keys: []node.Keys{keys.For(p)}, Holder: "a", TTL: shortTTL, Permits: 1,
 				Guard: g, Lifetime: lifetime, CounterTTL: longTTL,
 			}
-			op.Floor = time.Now().UnixMicro()
+			if kind != node.Extend { // without a client time, a quarantine is new however slow the test is
+				op.Floor = time.Now().UnixMicro()
+			}
 			return Ask(n, op)
 		}
 		want := func(what string, ok bool) {
@@ -42,6 +44,8 @@ func Quarantine(t *testing.T, n node.Node, evict func(key string)) {
 		want("new for a client that has seen no vote", vote.Unresolved && vote.VotesSoon == (p == node.Mutex))
 		want("available for a client without the guard", ask(node.Acquire, nil, 0).Verdict == node.Granted)
 		guard.ObserveVote(node.Vote{Verdict: node.Refused})
+		extended := ask(node.Extend, guard, 0)
+		want("reporting its loss in an extension", extended.Verdict == node.Granted && extended.RecentLoss && extended.Unresolved)
 		for _, kind := range []node.Kind{node.Verify, node.Extend, node.Repair, node.Release} {
 			want("available for a "+kind.String(), ask(kind, nil, 0).Verdict == node.Granted)
 		}

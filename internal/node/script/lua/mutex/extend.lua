@@ -1,12 +1,12 @@
 -- Resets the TTL of the locks, if the holder still has all of them. It never shortens a TTL: otherwise a short
 -- extension after a longer one, whose reply was lost, could free the lock before the holder stops.
 --
--- Replies  CODE_GRANTED, CODE_REFUSED
+-- Replies  CODE_GRANTED, {CODE_GRANTED, state}, CODE_REFUSED
 
-local holder, names, ttl, token, counterTTL, lifetime = unpack(ARGV, 1, 6)
+local holder, names, ttl, token, counterTTL, lifetime, policy, clientMicros = unpack(ARGV, 1, 8)
 names = tonumber(names)
-local locks, counters = 0, names -- offsets in KEYS
-local horizon = counters + names + 1 -- index in KEYS, if there is a lifetime
+local locks, counters, guards = 0, names, 2 * names -- offsets in KEYS
+local guard = policy and {record = KEYS[guards + 1], horizon = KEYS[guards + 2], detectedAt = KEYS[guards + 3]}
 
 local remaining = {}
 for i = 1, names do
@@ -21,11 +21,13 @@ end
 for i = 1, names do
   redis.call('PEXPIRE', KEYS[locks + i], math.max(remaining[i], ttl))
 end
-local values = redis.call('MGET', unpack(KEYS, counters + 1, lifetime and horizon or counters + names))
+local values = redis.call('MGET', unpack(KEYS, counters + 1, guard and guards + 2 or counters + names))
 for i = 1, names do
   storeCounter(KEYS[counters + i], math.max(tonumber(values[i]) or 0, tonumber(token)), counterTTL)
 end
-if lifetime then
-  extendHorizon(KEYS[horizon], values[names + 1], clock(), lifetime)
+if guard then
+  local now, micros = clock()
+  extendHorizon(guard.horizon, values[names + 2], now, lifetime)
+  return extensionReply(guard, values[names + 1], policy, micros, clientMicros)
 end
 return CODE_GRANTED

@@ -1,10 +1,10 @@
 -- Resets the TTL of a hold, if the holder still has it. It never shortens a TTL: otherwise a short extension after a
 -- longer one, whose reply was lost, could free the lock before the holder stops.
 --
--- Replies  CODE_GRANTED, CODE_REFUSED
+-- Replies  CODE_GRANTED, {CODE_GRANTED, state}, CODE_REFUSED
 
-local ttl, token, counterTTL, lifetime = unpack(ARGV, 5, 8)
-local horizon = KEYS[9] -- if there is a lifetime
+local ttl, token, counterTTL, lifetime, policy, clientMicros = unpack(ARGV, 5, 10)
+local guard = policy and {record = KEYS[9], horizon = KEYS[10], detectedAt = KEYS[11]}
 
 local refusal = checkHeld()
 if refusal then
@@ -14,7 +14,9 @@ redis.call('ZREM', queue, '') -- a no-op: a server that is out of memory lets a 
 extendHold(tonumber(ttl))
 pinSlot(ttl)
 coverToken(tonumber(token), counterTTL)
-if lifetime then
-  extendHorizon(horizon, redis.call('GET', horizon), now, lifetime)
+if guard then
+  local record, horizon = unpack(redis.call('MGET', guard.record, guard.horizon))
+  extendHorizon(guard.horizon, horizon, now, lifetime)
+  return extensionReply(guard, record, policy, micros, clientMicros)
 end
 return CODE_GRANTED

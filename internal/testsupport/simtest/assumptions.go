@@ -97,6 +97,10 @@ func (p *Plan) changesMembership() bool {
 	return slices.ContainsFunc(p.Clients, func(c Client) bool { return c.OmitsLastNode })
 }
 
+// toleratesFailure reports whether every client has a quorum without any one master. A client of two has not, even if
+// the others use three.
+func (p *Plan) toleratesFailure() bool { return p.Nodes > 3 || p.Nodes == 3 && !p.changesMembership() }
+
 // disturbsDeployment reports whether the assumption "First deployment" may be broken by this time, so that new masters
 // are quarantined like restarted ones.
 func (p *Plan) disturbsDeployment(at time.Duration) bool {

@@ -180,7 +180,7 @@ func (h *History) idleBound() time.Duration {
 		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
 	case h.plan.Loss > heavyLoss:
 		return maxBackoff
-	case lossy != faulty && h.plan.Nodes > 2: // orphaned tickets exist only on a minority
+	case lossy != faulty && h.plan.toleratesFailure(): // orphaned tickets exist only on a minority
 		return 2300 * time.Millisecond
 	case troubled:
 		return node.TicketTTL + maxDelay

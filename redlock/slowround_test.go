@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
@@ -212,10 +213,10 @@ func TestSlowRound_ReloadedLockDoesNotConfirm(t *testing.T) {
 	})
 }
 
-// The first master grants the rival's acquire, restarts, and is repaired by the holder. It must not replace the middle
-// master, which grants that acquire once the holder's key has expired there.
+// The first master grants the rival's acquire and restarts. Whether the holder's lock is then repaired or reloaded
+// there, it must not replace the middle master, which grants that acquire once the holder's key has expired.
 func TestQuarantine_LostGrantBlocksExtension(t *testing.T) {
-	for _, n := range []int{3, 5} {
+	for n, reloads := range map[int]bool{3: false, 5: true} {
 		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 			holder, rival, middle := cl.ShortTTLClient(), cl.ShortTTLClient(), n/2
 			for _, link := range holder.Links[:middle] {
@@ -226,6 +227,11 @@ func TestQuarantine_LostGrantBlocksExtension(t *testing.T) {
 			rival.Links[middle].Inject(locktest.Latency(480 * ms))
 			time.AfterFunc(ms, func() {
 				locktest.RestartEmpty(cl.Nodes[0])
+				if reloads {
+					reload := holder.Sent(node.Acquire)[0].Op
+					reload.Kind, reload.Guard, reload.Cache = node.Repair, nil, nil
+					cl.Nodes[0].Run(&reload)
+				}
 				holder.Links[0].Inject(nil)
 			})
 			time.AfterFunc(120*ms, func() { holder.Links[middle].Inject(locktest.Disconnect) })
@@ -233,12 +239,58 @@ func TestQuarantine_LostGrantBlocksExtension(t *testing.T) {
 			if first.Validity() > 0 {
 				t.Fatal("two holders")
 			}
-			if err := context.Cause(first.Context()); !strings.Contains(err.Error(), "repaired lock does not count yet") {
+			if err := context.Cause(first.Context()); !strings.Contains(err.Error(), "its vote does not count yet") {
 				t.Errorf("the error does not explain the loss: %v", err)
 			}
 			rival.Inject(nil)
 		})
 	}
+}
+
+// The first master has granted the acquire, but not the extensions on which the lease rests by now.
+func TestQuarantine_OutdatedGrantDoesNotCount(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.Client()
+		l := locktest.Acquire(t, newLock(c.Client))
+		time.Sleep(ms)
+		c.Links[0].Inject(locktest.Disconnect)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+		cl.Nodes[0].Stop()
+		cl.Nodes[0].Start()
+		c.Links[0].Inject(nil)
+		c.Links[1].Inject(locktest.Disconnect)
+		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) }); d < node.MaxRoundSpan {
+			t.Errorf("the restarted master counted after %v", d)
+		}
+	})
+}
+
+// slowClock runs 0.9% slow since its epoch, at which it is 50 ms ahead.
+type slowClock struct{ epoch time.Time }
+
+func (c slowClock) Now() drift.Instant {
+	return drift.Instant{Wall: c.epoch.Add(50*ms + time.Since(c.epoch)*991/1000)}
+}
+
+func (c slowClock) Since(start drift.Instant) time.Duration { return c.Now().Wall.Sub(start.Wall) }
+
+// The client measures 999 ms for a round during which a quarantine has lasted a second and was resolved.
+func TestSlowRound_AllowsForDrift(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.NewClient(slowClock{time.Now()}, redlock.WithNodeTimeout(2*time.Second))
+		detector, rival := cl.Client(), cl.Client()
+		c.Links[1].Inject(locktest.Latency(1008 * ms))
+		c.Links[2].Inject(locktest.Disconnect)
+		time.AfterFunc(ms, func() {
+			locktest.RestartEmpty(cl.Nodes[0])
+			_, _ = detector.Health(t.Context())
+		})
+		time.AfterFunc(1003*ms, func() { _, _ = rival.Health(t.Context()) })
+		_, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
+		if err == nil {
+			t.Error("a lost grant has counted")
+		}
+	})
 }
 
 func TestQuarantine_RefusesRaise(t *testing.T) {

@@ -112,7 +112,7 @@ type Op struct {
 
 	Holder     string        // the ID of the attempt, opaque to nodes
 	TTL        time.Duration // Acquire, Extend, Repair: the lock's TTL, in whole milliseconds; Check: see Expected
-	Floor      int64         // Acquire, Extend, Check: client time in µs; an acquire draws at least this
+	Floor      int64         // Acquire, Extend, Repair, Check: client time in µs; an acquire draws at least this
 	Token      int64         // Raise, Extend, Repair: the fencing token of the lease
 	CounterTTL time.Duration // Acquire, Raise, Extend, Repair: the fence counter's minimum TTL; 0 means forever
 

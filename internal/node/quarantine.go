@@ -12,7 +12,7 @@ import (
 
 // MaxRoundSpan is how long a round may take for its votes to count together. A grant that a master has lost can count
 // for that long, unknown to the other masters. Until its quarantine is that old, the others therefore cannot tell
-// when its locks end, and a lock that was repaired there does not count.
+// when its locks end, and it cannot join the quorum of a lease.
 const MaxRoundSpan = time.Second
 
 // RestartGuard quarantines masters that may have lost locks, so that they grant no new ones. See "Restart guard" in

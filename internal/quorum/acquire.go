@@ -121,7 +121,7 @@ func (a *acquisition) Reply(call *node.Call) {
 func (c *Claim) markHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.held = true
+	c.held, c.validRound = true, acquireRound
 	for i := range c.states {
 		if v, answered := c.states[i].last.Vote(); answered {
 			c.reconcileNode(i, v)

@@ -34,12 +34,14 @@ type Claim struct {
 	slot       int            // semaphore: -1 until a majority agrees
 	token      int64
 	longestTTL time.Duration // the longest TTL that was sent to a node
+	extensions int           // rounds, including repetitions
 	foreign    bool          // created by another client, which may have indexed it as a long lock
 
-	mu       sync.Mutex  // synchronizes with late replies; acquired before round.mu and Engine.mu
-	states   []nodeState // by node
-	held     bool        // the acquire succeeded
-	released bool        // released or rolled back, so it must not be repaired
+	mu         sync.Mutex  // synchronizes with late replies; acquired before round.mu and Engine.mu
+	states     []nodeState // by node
+	held       bool        // the acquire succeeded
+	validRound int         // the last successful round
+	released   bool        // released or rolled back, so it must not be repaired
 }
 
 // Token returns the fencing token.
@@ -85,6 +87,9 @@ func (c *Claim) newOp(kind node.Kind, ttl time.Duration) *node.Op {
 		if !op.Guard.IsLong(d) {
 			op.Lifetime = max(op.Lifetime, d)
 		}
+	}
+	if kind == node.Extend || kind == node.Repair {
+		op.Floor = c.engine.clock.Now().Wall.UnixMicro()
 	}
 	if c.req.FenceIdleTTL > 0 {
 		op.CounterTTL = c.longestTTL + c.req.FenceIdleTTL

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -21,9 +20,9 @@ func (c *Claim) Extend(ttl time.Duration) *Extension {
 func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	e := c.engine
 	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.newOp(node.Repair, ttl)}
-	x.latest = x
+	c.extensions++
+	x.latest, x.number = x, acquireRound+c.extensions
 	op := c.newOp(node.Extend, ttl)
-	op.Floor = x.start.Wall.UnixMicro()
 	for i, n := range e.nodes {
 		x.round.send(n, i, op, x)
 	}
@@ -37,6 +36,7 @@ type Extension struct {
 	ttl    time.Duration
 	start  drift.Instant
 	round  *round
+	number int // of the round, among those of the claim
 	repair *node.Op
 
 	// A slow round is repeated: see overlap. Only the caller's goroutine uses these fields.
@@ -86,6 +86,12 @@ func (x *Extension) repeatIfSlow() bool {
 // Wait blocks until the extension is decided, it times out, or ctx is done. The extension succeeds only if a majority
 // still has the claim. A failed one may have extended a minority, which is harmless.
 func (x *Extension) Wait(ctx context.Context) Result {
+	res := x.awaitLastRound(ctx)
+	x.claim.recordExtension(x.latest.number, res)
+	return res
+}
+
+func (x *Extension) awaitLastRound(ctx context.Context) Result {
 	e := x.claim.engine
 	for {
 		r := x.latest.round
@@ -93,7 +99,6 @@ func (x *Extension) Wait(ctx context.Context) Result {
 		res := r.wait(ctx, x.claim.req.Timeout)
 		if !res.Won() {
 			r.dropQueued()
-			x.claim.explainExtension(res.Votes)
 			return res
 		}
 		if !x.repeatIfSlow() {
@@ -110,7 +115,11 @@ func (x *Extension) Reply(call *node.Call) {
 	c := x.claim
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	x.round.countVote(c.extensionVote(call.Node, v).Verdict)
+	counted := c.extensionVote(call.Node, v).Verdict
+	if counted == node.Granted {
+		c.recordGrant(call.Node, x.number)
+	}
+	x.round.countVote(counted)
 	if v.Verdict != node.Unknown {
 		c.states[call.Node].lost = v.Reason == node.Missing
 	}
@@ -121,25 +130,5 @@ func (x *Extension) Reply(call *node.Call) {
 		if c.states[i].lost {
 			c.repairNode(i, x.repair)
 		}
-	}
-}
-
-var errRecentRepair = errors.New("it lost its data less than a second ago, so the repaired lock does not count yet")
-
-// extensionVote returns how the reply v of node i counts. A repair that follows a recent data loss may have replaced a
-// rival's grant, which still counts in the rival's round (I1). The caller holds mu.
-func (c *Claim) extensionVote(i int, v node.Vote) node.Vote {
-	if v.RecentLoss && c.states[i].repaired {
-		return node.Failed(errRecentRepair, false)
-	}
-	return v
-}
-
-// explainExtension replaces the replies to a failed extension with how they have counted.
-func (c *Claim) explainExtension(votes []node.Vote) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i, v := range votes {
-		votes[i] = c.extensionVote(i, v)
 	}
 }

@@ -23,7 +23,7 @@ type grant struct {
 
 // isSlow reports whether a round that began at start needs confirmation.
 func (e *Engine) isSlow(start drift.Instant) bool {
-	return e.guard.Enabled() && e.clock.Since(start) > node.MaxRoundSpan
+	return e.guard.Enabled() && e.clock.Since(start) > e.MaxValidity(node.MaxRoundSpan) // allows for drift
 }
 
 // confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.

@@ -24,7 +24,7 @@ func (c *Claim) repairNode(i int, op *node.Op) {
 		return
 	}
 	s.addCall(&node.Call{Op: op, Node: i})
-	s.lost, s.repaired = false, true
+	s.lost = false
 	c.engine.nodes[i].Put(s.last)
 }
 
@@ -33,10 +33,13 @@ func (c *Claim) repairNode(i int, op *node.Op) {
 // final one or frees it. Nodes that refused are repaired too, because callers rarely find a slot with a majority while
 // the nodes disagree on which are free. The caller holds mu.
 func (c *Claim) reconcileNode(i int, v node.Vote) {
+	inDoubt, setters := c.states[i].countSetters()
 	if v.Verdict == node.Granted && v.Slot == c.slot {
+		if inDoubt == 0 { // see effectiveVerdict
+			c.recordGrant(i, acquireRound)
+		}
 		return
 	}
-	_, setters := c.states[i].countSetters()
 	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
 		c.repairNode(i, c.newOp(node.Repair, c.longestTTL))
 	}

@@ -9,12 +9,13 @@ func (c *Claim) rollBack() { c.sendRelease(0) }
 // nodeState tracks the calls that may have set a claim's lock on one node, and thus what a rollback or release must
 // undo.
 type nodeState struct {
-	last     *node.Call   // the most recent acquire or repair
-	earlier  []*node.Call // calls that were still in flight when last was sent
-	wasSet   bool         // an earlier call was granted
-	inDoubt  int          // earlier calls that ended without a reply and may still set the lock
-	lost     bool         // an extension found the claim missing
-	repaired bool         // a repair was sent
+	last    *node.Call   // the most recent acquire or repair
+	earlier []*node.Call // calls that were still in flight when last was sent
+	wasSet  bool         // an earlier call was granted
+	inDoubt int          // earlier calls that ended without a reply and may still set the lock
+	lost    bool         // an extension found the claim missing
+
+	grantedRound int // the last round in which its grant counted, or 0
 }
 
 // calls yields the earlier calls and then the last one.

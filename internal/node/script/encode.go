@@ -35,15 +35,8 @@ var (
 	)
 )
 
-// horizonKey appends the key of horizon.lua, if the client has the restart guard. Clusters
-// have no guard, as all keys of a script must be in one slot.
-func horizonKey(op *node.Op, w *Writer) {
-	if op.Guard.Enabled() {
-		w.add(op.Guard.Horizon)
-	}
-}
-
-// guardKeys appends the keys of quarantine.lua, if the client has the restart guard.
+// guardKeys appends the keys of quarantine.lua, if the client has the restart guard. Clusters have no guard, as all
+// keys of a script must be in one slot.
 func guardKeys(op *node.Op, w *Writer) {
 	if op.Guard.Enabled() {
 		w.addInterned(op.Guard.Record, op.Guard.Horizon, op.Guard.DetectedAt)
@@ -66,18 +59,12 @@ func raiseArgs(op *node.Op, w *Writer) {
 	w.add(op.Token, op.CounterTTL.Milliseconds(), flag(op.Guard.Enabled()))
 }
 
-func repairArgs(op *node.Op, w *Writer) {
+// extendArgs appends the arguments of an extension or a repair.
+func extendArgs(op *node.Op, w *Writer) {
 	w.add(op.TTL.Milliseconds(), op.Token, op.CounterTTL.Milliseconds())
 	if op.Guard.Enabled() {
-		w.add(op.Lifetime.Milliseconds())
-	}
-}
-
-func extendArgs(op *node.Op, w *Writer) {
-	repairArgs(op, w)
-	if op.Guard.Enabled() {
 		w.addInterned(op.Guard.QuarantinePolicy())
-		w.add(op.Floor)
+		w.add(op.Lifetime.Milliseconds(), op.Floor)
 	}
 }
 

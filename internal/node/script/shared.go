@@ -14,7 +14,7 @@ func sharedScripts(primitive string) map[node.Kind]*Script {
 		node.Acquire: step("quarantine horizon token shared/issued shared/acquire", guardKeys, sharedAcquireArgs),
 		node.Raise:   step("raise shared/issued shared/raise", guardKeys, raiseArgs),
 		node.Extend:  step("horizon quarantine extend shared/issued shared/extend", guardKeys, extendArgs),
-		node.Repair:  step("horizon shared/issued shared/repair", horizonKey, repairArgs),
+		node.Repair:  step("horizon quarantine shared/issued shared/repair", guardKeys, extendArgs),
 		node.Release: step("shared/release", none, sharedReleaseArgs),
 		node.Verify:  step("shared/verify", none, none),
 		node.Enqueue: step("shared/enqueue", none, ticketArgs),

@@ -3,7 +3,7 @@
 --
 -- Replies  CODE_GRANTED, {CODE_GRANTED, state}, CODE_REFUSED
 
-local holder, names, ttl, token, counterTTL, lifetime, policy, clientMicros = unpack(ARGV, 1, 8)
+local holder, names, ttl, token, counterTTL, policy, lifetime, clientMicros = unpack(ARGV, 1, 8)
 names = tonumber(names)
 local locks, counters, guards = 0, names, 2 * names -- offsets in KEYS
 local guard = policy and {record = KEYS[guards + 1], horizon = KEYS[guards + 2], detectedAt = KEYS[guards + 3]}

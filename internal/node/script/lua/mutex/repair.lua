@@ -2,13 +2,13 @@
 --
 -- Replies  CODE_GRANTED, CODE_REFUSED, CODE_TOMBSTONED
 
-local holder, names, ttl, token, counterTTL, lifetime = unpack(ARGV, 1, 6)
+local holder, names, ttl, token, counterTTL, policy, lifetime, clientMicros = unpack(ARGV, 1, 8)
 names = tonumber(names)
 local tombstone = KEYS[1]
-local locks, counters = 1, 1 + names -- offsets in KEYS
-local horizon = counters + names + 1 -- index in KEYS, if there is a lifetime
+local locks, counters, guards = 1, 1 + names, 1 + 2 * names -- offsets in KEYS
+local guard = policy and {record = KEYS[guards + 1], horizon = KEYS[guards + 2], detectedAt = KEYS[guards + 3]}
 
-local values = redis.call('MGET', tombstone, unpack(KEYS, counters + 1, lifetime and horizon or counters + names))
+local values = redis.call('MGET', tombstone, unpack(KEYS, counters + 1, guard and guards + 2 or counters + names))
 if values[1] then
   return {CODE_TOMBSTONED}
 end
@@ -22,7 +22,9 @@ for i = 1, names do
   redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)
   storeCounter(KEYS[counters + i], math.max(tonumber(values[1 + i]) or 0, tonumber(token)), counterTTL)
 end
-if lifetime then
-  extendHorizon(KEYS[horizon], values[names + 2], clock(), lifetime)
+if guard then
+  local now, micros = clock()
+  extendHorizon(guard.horizon, values[names + 3], now, lifetime)
+  checkQuarantine(guard, values[names + 2], policy, micros, clientMicros) -- detects a flush
 end
 return CODE_GRANTED

@@ -3,7 +3,7 @@
 --
 -- Replies  CODE_GRANTED, {CODE_GRANTED, state}, CODE_REFUSED
 
-local ttl, token, counterTTL, lifetime, policy, clientMicros = unpack(ARGV, 5, 10)
+local ttl, token, counterTTL, policy, lifetime, clientMicros = unpack(ARGV, 5, 10)
 local guard = policy and {record = KEYS[9], horizon = KEYS[10], detectedAt = KEYS[11]}
 
 local refusal = checkHeld()

@@ -2,8 +2,8 @@
 --
 -- Replies  CODE_GRANTED, CODE_REFUSED, CODE_TOMBSTONED
 
-local ttl, token, counterTTL, lifetime = unpack(ARGV, 5, 8)
-local horizon = KEYS[9] -- if there is a lifetime
+local ttl, token, counterTTL, policy, lifetime, clientMicros = unpack(ARGV, 5, 10)
+local guard = policy and {record = KEYS[9], horizon = KEYS[10], detectedAt = KEYS[11]}
 
 if redis.call('GET', tombstone) == '' then
   return {CODE_TOMBSTONED}
@@ -17,7 +17,9 @@ if checkHeld() then
 end
 pinSlot(ttl)
 coverToken(tonumber(token), counterTTL)
-if lifetime then
-  extendHorizon(horizon, redis.call('GET', horizon), now, lifetime)
+if guard then
+  local record, horizon = unpack(redis.call('MGET', guard.record, guard.horizon))
+  extendHorizon(guard.horizon, horizon, now, lifetime)
+  checkQuarantine(guard, record, policy, micros, clientMicros) -- detects a flush
 end
 return CODE_GRANTED

@@ -101,16 +101,20 @@ func (ls *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
 	if res.Unreachable() || res.Late {
 		return true
 	}
-	votes := slices.Clone(res.Votes)
-	for i, v := range votes {
+	// A new holder may be a competing attempt, which does not stay. It does not add up to a majority with a waiter, or
+	// with other holders of a semaphore.
+	holders, waiters := slices.Clone(res.Votes), slices.Clone(res.Votes)
+	for i, v := range res.Votes {
 		switch {
-		case v.Reason == node.Ahead && !ls.isFair(): // only a brief reservation, for a waiter that may be gone
-			votes[i].Reason = 0
-		case v.Shared && ls.primitive == node.Semaphore: // competing attempts can fill a master too, but they do not stay
-			votes[i].Shared = seen[v.Holder]
+		case v.Reason == node.Ahead:
+			holders[i].Reason = 0
+		case v.Reason == node.Held && !seen[v.Holder]:
+			holders[i].Shared = v.Shared && ls.primitive != node.Semaphore
+			waiters[i].Reason = 0
 		}
 	}
-	return quorum.Taken(votes)
+	// Ahead of an unfair caller, there is only a brief reservation for a waiter that may be gone.
+	return quorum.Taken(holders) || ls.isFair() && quorum.Taken(waiters)
 }
 
 // splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.

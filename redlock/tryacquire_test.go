@@ -1,9 +1,11 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -86,6 +88,117 @@ func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
 			t.Error("no caller got a permit")
 		}
 	})
+}
+
+// tryTogether makes each caller try once, all at the same time, and returns the number of winners. latency returns the
+// delay between a caller and a master.
+func tryTogether(
+	cl *locktest.Cluster, newLock locktest.Factory, callers int, latency func(caller, master int) time.Duration,
+) int {
+	var winners atomic.Int32
+	var tries sync.WaitGroup
+	for i := range callers {
+		c := cl.Client(locktest.Seeded(i))
+		for m, link := range c.Links {
+			link.Inject(locktest.Latency(latency(i, m)))
+		}
+		tries.Go(func() {
+			if _, err := newLock(c.Client).TryAcquire(cl.T.Context()); err == nil {
+				winners.Add(1)
+			}
+		})
+	}
+	tries.Wait()
+	return int(winners.Load())
+}
+
+// Every master is full and names the same holder, but the last permits are only split among the callers.
+func TestTry_LastPermitsHaveWinners(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ masters, free, callers int }{{3, 1, 3}, {4, 1, 4}, {5, 1, 30}, {3, 2, 30}} {
+		for seed := range locktest.Size(uint64(10), 2) {
+			locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
+				newLock := func(c *redlock.Client, _ ...redlock.Option) redlock.Locker { return c.Semaphore("a", 1+tt.free) }
+				locktest.Acquire(t, newLock(cl.Client(locktest.Seeded(0)).Client))
+				time.Sleep(ms)
+				rnd := rand.New(rand.NewPCG(seed, 0))
+				winners := tryTogether(cl, newLock, tt.callers, func(int, int) time.Duration {
+					return ms/2 + time.Duration(rnd.Int64N(int64(ms)))
+				})
+				if winners != tt.free {
+					t.Errorf("%+v, seed %d: %d winners", tt, seed, winners)
+				}
+			})
+		}
+	}
+}
+
+// Two masters are full, each with another attempt that is rolled back later. The third master's grant arrives last.
+func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Acquire(t, c.Semaphore("a", 2))
+		time.Sleep(ms)
+		for _, n := range cl.Majority() {
+			attempt := c.Sent(node.Acquire)[0].Op
+			attempt.Holder, attempt.Ticket, attempt.Cache = fmt.Sprint("attempt on ", n), nil, nil
+			n.Run(&attempt)
+			attempt.Kind = node.Release
+			time.AfterFunc(5*ms, func() { n.Run(&attempt) })
+		}
+		c.Links[2].Inject(locktest.Latency(ms))
+		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
+		locktest.WantErr(t, err, nil)
+	})
+}
+
+// Three permits are on bare majorities, so each master can grant a different slot that is taken. A fourth is free.
+func TestTry_VacantSlotsOfHeldPermits(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(locktest.Seeded(1))
+		locktest.Release(t, locktest.Acquire(t, c.Semaphore("a", 4)))
+		time.Sleep(ms)
+		for slot := range 3 {
+			permit := c.Sent(node.Acquire)[0].Op
+			permit.Holder, permit.Slot, permit.Exact = fmt.Sprint("holder ", slot), slot, true
+			permit.Ticket, permit.Cache = nil, nil
+			cl.Nodes[(slot+1)%3].Run(&permit)
+			cl.Nodes[(slot+2)%3].Run(&permit)
+		}
+		for range 10 { // the proposed slot is random
+			l, err := c.Semaphore("a", 4).TryAcquire(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			locktest.Release(t, l)
+		}
+		_, err := c.Semaphore("a", 3).TryAcquire(t.Context())
+		if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrUndecided) {
+			t.Errorf("without the fourth permit: %v", err)
+		}
+	})
+}
+
+// One master has the ticket of a waiter that has left, and the callers split the others.
+func TestTry_StaleTicketIsNoEvidence(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			l, waiter := locktest.Acquire(t, newLock(cl.Client().Client)), cl.Client()
+			waiter.Links[0].Inject(locktest.Only(node.Dequeue, locktest.Disconnect))
+			ctx, cancel := context.WithTimeout(t.Context(), 50*ms)
+			defer cancel()
+			_, err := newLock(waiter.Client).Acquire(ctx)
+			locktest.WantErr(t, err, context.DeadlineExceeded)
+			locktest.Release(t, l)
+			time.Sleep(500 * ms)
+			winners := tryTogether(cl, newLock, 2, func(caller, master int) time.Duration {
+				return ms * time.Duration(1+(caller+master)%2)
+			})
+			if winners != 1 {
+				t.Errorf("%d winners", winners)
+			}
+		})
+	}
 }
 
 func TestTry_WaitsOnceForHungMaster(t *testing.T) {

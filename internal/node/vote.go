@@ -67,6 +67,7 @@ type Vote struct {
 
 	Shared     bool // Held: the semaphore or read lock has other holders too
 	Free       bool // Enqueue: an Acquire would be granted now
+	LastSlot   bool // granted Acquire: the semaphore has no other free slot
 	RecentLoss bool // granted Extend: the node lost data less than MaxRoundSpan ago
 	Unresolved bool // Quarantined, RecentLoss: the end of the quarantine has not been determined
 	VotesSoon  bool // Quarantined: resolving may end it, as the node may be new or has waited long enough

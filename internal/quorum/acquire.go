@@ -30,8 +30,12 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	a := c.sendAcquire(op)
 	res := a.wait(ctx, req.Timeout)
 	roundTrip := max(0, e.clock.Since(start)-res.stalled)
-	if res.Won() && req.Primitive == node.Semaphore {
+	switch {
+	case res.Won() && req.Primitive == node.Semaphore:
 		a, res = c.agreeOnSlot(ctx, a, res, start)
+	case res.Granted() > 0 && !res.Interrupted && looksFull(op, res.Votes):
+		slot, _ := mostGrantedSlot(&a.round, nil)
+		a, res = c.requestSlot(ctx, slot, start) // the refusals then name the holders of this slot
 	}
 	if res.Won() {
 		res = c.agreeOnToken(ctx, &a.round, res, start)

@@ -44,26 +44,46 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 	}
 	a := first
 	var tried []int
+	taken := c.req.Ticket == nil // a waiter tries again either way
 	for range c.states {
-		op := c.acquireOp(start)
-		op.Slot, op.Exact = slot, true
-		if op.Ticket != nil && op.Ticket.New {
-			seen := *op.Ticket
-			seen.New = false
-			op.Ticket = &seen
-		}
-		a = c.sendAcquire(op)
-		if res = a.wait(ctx, c.req.Timeout); res.Won() {
-			c.slot = slot
+		if a, res = c.requestSlot(ctx, slot, start); res.Won() {
 			return a, res
 		}
-		tried = append(tried, slot)
+		tried, taken = append(tried, slot), taken && Taken(res.Votes)
 		slot, nodes = mostGrantedSlot(&first.round, tried)
 		if nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
 			break
 		}
 	}
-	res.Scattered = !res.Unreachable()
+	full := taken && nodes == 0 && hasNoOtherSlots(&first.round)
+	res.Scattered = !full && !res.Unreachable()
+	return a, res
+}
+
+// hasNoOtherSlots reports whether a majority had no free slot besides those that it granted in r.
+func hasNoOtherSlots(r *round) bool {
+	full := make([]bool, len(r.calls))
+	for i := range r.calls {
+		v, _ := r.calls[i].Vote()
+		full[i] = v.LastSlot || v.Reason == node.Held
+	}
+	return HasMajority(full)
+}
+
+// requestSlot asks every node for exactly this slot, which becomes the claim's if a majority grants it.
+func (c *Claim) requestSlot(ctx context.Context, slot int, start drift.Instant) (*acquisition, Result) {
+	op := c.acquireOp(start)
+	op.Slot, op.Exact = slot, true
+	if op.Ticket != nil && op.Ticket.New {
+		seen := *op.Ticket
+		seen.New = false
+		op.Ticket = &seen
+	}
+	a := c.sendAcquire(op)
+	res := a.wait(ctx, c.req.Timeout)
+	if res.Won() {
+		c.slot = slot
+	}
 	return a, res
 }
 

@@ -91,8 +91,8 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeGranted && len(n) == 2:
 		v.Verdict, v.RecentLoss, v.Unresolved = node.Granted, true, n[1] != quarantineResolved
 		return v, op.Kind == node.Extend
-	case code == codeGranted && len(n) == 3:
-		v.Verdict, v.Number, v.Slot = node.Granted, n[1], int(n[2])
+	case code == codeGranted && len(n) == 3, code == codeGranted && len(n) == 4 && op.Kind == node.Acquire:
+		v.Verdict, v.Number, v.Slot, v.LastSlot = node.Granted, n[1], int(n[2]), len(n) == 4
 		return v, op.Kind == node.Acquire && op.Primitive != node.Mutex && n[1] > 0 && isIndex(n[2])
 	case code == codeGranted && len(n) == 4:
 		v.Verdict, v.Ticket, v.Position, v.Free = node.Granted, n[1], int(n[2]), n[3] == 1

@@ -18,6 +18,7 @@ func TestDecode_KnownReplies(t *testing.T) {
 	}{
 		{mutex(node.Acquire), int64(1796095723891270), node.Vote{Verdict: node.Granted, Number: 1796095723891270}},
 		{semaphore(node.Acquire), list(1, 77, 4), node.Vote{Verdict: node.Granted, Number: 77, Slot: 4}},
+		{semaphore(node.Acquire), list(1, 77, 4, 1), node.Vote{Verdict: node.Granted, Number: 77, Slot: 4, LastSlot: true}},
 		{mutex(node.Acquire), list(0, "b", 250, 2, 0, 0), node.Vote{Verdict: node.Refused, Reason: node.Held, NameIndex: 2, Holder: "b", TTL: 250 * time.Millisecond}},
 		{mutex(node.Acquire), list(0, "b", -1, 0, 88, 3), node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "b", TTL: -time.Millisecond, Ticket: 88, Position: 3}},
 		{semaphore(node.Acquire), list(3, 90, 0, 88, 2), node.Vote{Verdict: node.Refused, Reason: node.Ahead, TTL: 90 * time.Millisecond, Ticket: 88, Position: 2}},

@@ -3,6 +3,7 @@ package locktest
 import (
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -176,6 +177,17 @@ func RunWithDefaultMaxTTL(t *testing.T, n int, f func(t *testing.T, cl *Cluster)
 	Run(t, n, func(t *testing.T, cl *Cluster) {
 		cl.Options = nil
 		f(t, cl)
+	})
+}
+
+// Seeded makes a client's jitter and choice of slots reproducible.
+func Seeded(seed int) redlock.ClientOption {
+	var mu sync.Mutex
+	rnd := rand.New(rand.NewPCG(uint64(seed), 0))
+	return bridge.Redlock.WithRand(func(n int64) int64 {
+		mu.Lock()
+		defer mu.Unlock()
+		return rnd.Int64N(n)
 	})
 }
 

@@ -151,6 +151,8 @@ local function slotRefusal(slot)
   return {CODE_REFUSED, other or '', other and redis.call('ZSCORE', expiries, other) - now or PTTL_MISSING, 0}
 end
 
+local lastFree -- checkAcquire has found exactly one free slot
+
 -- checkAcquire also sets wanted to the slot that the acquire may take, unless checkOnly is set.
 local function checkAcquire(waiter, settled, checkOnly)
   if choice == tostring(SLOT_EXACT) then
@@ -164,6 +166,7 @@ local function checkAcquire(waiter, settled, checkOnly)
     end
   end
   local free = countFree(permits)
+  lastFree = free == 1
   if free <= 0 then
     local first = redis.call('ZRANGE', expiries, 0, 0, 'WITHSCORES') -- the first to end
     local copy = copiesIn(copies, now, holder)[1]
@@ -241,4 +244,4 @@ end
 
 local function countOthers() return redis.call('ZCARD', slots) - 1 end
 
-local function heldSlot() return mine end
+local function heldSlot() return mine, lastFree and 1 or nil end

@@ -116,7 +116,7 @@ func goroutineID() string {
 func (ls *lockSpec) blockedBy(leases []*Lease, votes []node.Vote) bool {
 	permits := 0
 	for _, l := range leases {
-		if refusedFor(l, votes) {
+		if ls.permits <= 1 && refusedFor(l, votes) { // otherwise the votes may be on just one slot
 			return true
 		}
 		if l.client != ls.client {

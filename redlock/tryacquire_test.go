@@ -146,9 +146,50 @@ func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
 			attempt.Kind = node.Release
 			time.AfterFunc(5*ms, func() { n.Run(&attempt) })
 		}
-		c.Links[2].Inject(locktest.Latency(ms))
+		c.Inject(locktest.Latency(ms))
+		c.Links[2].Inject(locktest.Latency(2 * ms))
 		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
 		locktest.WantErr(t, err, nil)
+		time.Sleep(2 * ms) // for the calls in flight
+	})
+}
+
+func TestTry_FullSemaphoreIgnoresSlowMaster(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		const slow = locktest.NodeTimeout / 2
+		c := cl.Client()
+		sem := c.Semaphore("a", 2)
+		locktest.Acquire(t, sem)
+		locktest.Acquire(t, sem)
+		c.Inject(locktest.Latency(ms))
+		c.Links[2].Inject(locktest.Latency(slow))
+		took := locktest.Elapsed(func() {
+			_, err := sem.TryAcquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		})
+		if took > 4*ms {
+			t.Errorf("refused after %v", took)
+		}
+		c.Inject(nil)
+		time.Sleep(slow) // for the call in flight
+	})
+}
+
+// The caller's own permit is missing on one master, so a nested try requests that slot.
+func TestTry_OwnVacantSlotIsNoDeadlock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Acquire(t, cl.Client().Semaphore("a", 2))
+		c := cl.Client()
+		sem := c.Semaphore("a", 2)
+		c.Links[0].Inject(locktest.Disconnect)
+		err := redlock.Do(t.Context(), sem, func(ctx context.Context) error {
+			c.Inject(nil)
+			_, err := sem.TryAcquire(ctx)
+			return err
+		})
+		if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrWouldDeadlock) {
+			t.Error(err)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -30,12 +31,8 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	a := c.sendAcquire(op)
 	res := a.wait(ctx, req.Timeout)
 	roundTrip := max(0, e.clock.Since(start)-res.stalled)
-	switch {
-	case res.Won() && req.Primitive == node.Semaphore:
+	if req.Primitive == node.Semaphore && (res.Won() || a.mayHaveLastSlot(ctx, res, roundTrip)) {
 		a, res = c.agreeOnSlot(ctx, a, res, start)
-	case res.Granted() > 0 && !res.Interrupted && looksFull(op, res.Votes):
-		slot, _ := mostGrantedSlot(&a.round, nil)
-		a, res = c.requestSlot(ctx, slot, start) // the refusals then name the holders of this slot
 	}
 	if res.Won() {
 		res = c.agreeOnToken(ctx, &a.round, res, start)
@@ -86,11 +83,18 @@ func (e *Engine) withValidity(res Result, ttl time.Duration, start drift.Instant
 type acquisition struct {
 	round
 	claim *Claim
+
+	// Only for a try at a semaphore:
+	replies  atomic.Int32
+	complete chan struct{} // closed when every node has replied
 }
 
 // sendAcquire sends op to every node, and records the calls for a later release or rollback.
 func (c *Claim) sendAcquire(op *node.Op) *acquisition {
-	a := &acquisition{c.engine.makeRound(), c}
+	a := &acquisition{round: c.engine.makeRound(), claim: c}
+	if op.Primitive == node.Semaphore && op.Ticket == nil {
+		a.complete = make(chan struct{})
+	}
 	op.Cache = &a.args
 	if op.Replaces == "" { // a takeover cannot be retried, so it awaits every vote that can decide it
 		a.acquire = op
@@ -114,6 +118,9 @@ func (a *acquisition) Reply(call *node.Call) {
 	a.engine.guard.ObserveVote(v)
 	c := a.claim
 	a.countVote(c.effectiveVerdict(call, v))
+	if a.complete != nil && int(a.replies.Add(1)) == len(a.calls) {
+		close(a.complete)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held && c.states[call.Node].last == call {

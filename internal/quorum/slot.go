@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
@@ -34,6 +35,28 @@ func (c *Claim) recordFreedSlot() {
 	}
 }
 
+// mayHaveLastSlot reports whether a is a try that has a grant, although a majority has refused it as full. Each refusal
+// names only one holder, which can hide competing attempts that have split the last slots (I9). It waits briefly for
+// outstanding votes, so that a slow node does not delay every refusal.
+func (a *acquisition) mayHaveLastSlot(ctx context.Context, res Result, roundTrip time.Duration) bool {
+	shared := slices.ContainsFunc(res.Votes, func(v node.Vote) bool { return v.Shared })
+	if a.complete == nil || res.Interrupted || !shared || !Taken(res.Votes) {
+		return false
+	}
+	if res.Granted() == 0 {
+		timer := a.engine.getTimer(min(2*roundTrip+time.Millisecond, a.claim.req.Timeout-roundTrip))
+		defer a.engine.putTimer(timer)
+		select {
+		case <-a.complete:
+		case <-timer.C:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	_, grants := mostGrantedSlot(&a.round, nil)
+	return grants > 0
+}
+
 // agreeOnSlot finds a semaphore slot that a majority grants. Under contention the nodes may grant different slots. It
 // then requests each of them in turn, including those from late replies, in at most as many rounds as there are nodes.
 func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result, start drift.Instant) (*acquisition, Result) {
@@ -46,7 +69,16 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 	var tried []int
 	taken := c.req.Ticket == nil // a waiter tries again either way
 	for range c.states {
-		if a, res = c.requestSlot(ctx, slot, start); res.Won() {
+		op := c.acquireOp(start)
+		op.Slot, op.Exact = slot, true
+		if op.Ticket != nil && op.Ticket.New {
+			seen := *op.Ticket
+			seen.New = false
+			op.Ticket = &seen
+		}
+		a = c.sendAcquire(op)
+		if res = a.wait(ctx, c.req.Timeout); res.Won() {
+			c.slot = slot
 			return a, res
 		}
 		tried, taken = append(tried, slot), taken && Taken(res.Votes)
@@ -65,26 +97,9 @@ func hasNoOtherSlots(r *round) bool {
 	full := make([]bool, len(r.calls))
 	for i := range r.calls {
 		v, _ := r.calls[i].Vote()
-		full[i] = v.LastSlot || v.Reason == node.Held
+		full[i] = v.LastSlot || v.Verdict == node.Refused
 	}
 	return HasMajority(full)
-}
-
-// requestSlot asks every node for exactly this slot, which becomes the claim's if a majority grants it.
-func (c *Claim) requestSlot(ctx context.Context, slot int, start drift.Instant) (*acquisition, Result) {
-	op := c.acquireOp(start)
-	op.Slot, op.Exact = slot, true
-	if op.Ticket != nil && op.Ticket.New {
-		seen := *op.Ticket
-		seen.New = false
-		op.Ticket = &seen
-	}
-	a := c.sendAcquire(op)
-	res := a.wait(ctx, c.req.Timeout)
-	if res.Won() {
-		c.slot = slot
-	}
-	return a, res
 }
 
 // mostGrantedSlot returns the untried slot with the most grants in r, and the number of those grants.

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/redquorum/locks/internal/node"
@@ -39,13 +38,6 @@ func countSupport(votes []node.Vote, holder string) (n int) {
 	return n
 }
 
-// looksFull reports whether op is a try at a semaphore, whose refusals name one of several holders each. Those may
-// hide competing attempts that have split the last slots, so a caller with a grant must not give up yet (I9).
-func looksFull(op *node.Op, votes []node.Vote) bool {
-	return op.Primitive == node.Semaphore && op.Ticket == nil &&
-		slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Shared }) && Taken(votes)
-}
-
 // Split reports whether an acquire failed although a quorum voted and the lock may be free.
 func (r Result) Split() bool {
 	return r.Outcome() != Won && !r.Unreachable() && (r.Scattered || !Taken(r.Votes))
@@ -57,11 +49,7 @@ func (r *round) lacksEvidence() bool {
 	if r.acquire == nil || r.acquire.Ticket != nil && !r.acquire.Ticket.New {
 		return false
 	}
-	if r.tally.Outcome() != Lost || r.tally.Unreachable() {
-		return false
-	}
-	votes := r.votes(ErrNotAwaited)
-	return !Taken(votes) || r.tally.granted == 0 && looksFull(r.acquire, votes)
+	return r.tally.Outcome() == Lost && !r.tally.Unreachable() && !Taken(r.votes(ErrNotAwaited))
 }
 
 // isStalled reports whether the round is an acquire on which a quorum has voted, and only unresponsive nodes could

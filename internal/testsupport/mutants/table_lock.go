@@ -19,7 +19,7 @@ var lockMutants = []mutant{
 		"return n/2 + 1", "return max(1, n/2)",
 		schedules(100)},
 	{"quorum: a semaphore counts holders per node", quorum + "acquire.go",
-		"case res.Won() && req.Primitive == node.Semaphore:", "case len(e.nodes) == 0:",
+		"req.Primitive == node.Semaphore && (res.Won()", "len(e.nodes) == 0 && (res.Won()",
 		schedules(500)},
 	{"quorum: an extension recreates a lost lock", lua + "mutex/extend.lua",
 		"  local other = ", "  redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)\n  local other = ",

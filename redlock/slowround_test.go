@@ -255,14 +255,32 @@ func TestQuarantine_OutdatedGrantDoesNotCount(t *testing.T) {
 		time.Sleep(ms)
 		c.Links[0].Inject(locktest.Disconnect)
 		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
-		cl.Nodes[0].Stop()
-		cl.Nodes[0].Start()
-		c.Links[0].Inject(nil)
-		c.Links[1].Inject(locktest.Disconnect)
-		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) }); d < node.MaxRoundSpan {
-			t.Errorf("the restarted master counted after %v", d)
-		}
+		wantExtensionAwaitsRestart(t, cl, c, l)
 	})
+}
+
+// The acquire is slow, so a master may have lost its grant and left quarantine before the others saw the lock.
+func TestQuarantine_GrantOfSlowAcquireDoesNotCount(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.SlowClient()
+		c.Inject(locktest.Only(node.Acquire, locktest.Latency(1100*ms)))
+		l := locktest.Acquire(t, newLock(c.Client))
+		time.Sleep(ms)
+		wantExtensionAwaitsRestart(t, cl, c, l)
+	})
+}
+
+// wantExtensionAwaitsRestart restarts the first master with its data, and checks that an extension that needs its vote
+// takes a second.
+func wantExtensionAwaitsRestart(t *testing.T, cl *locktest.Cluster, c *locktest.Client, l *redlock.Lease) {
+	t.Helper()
+	cl.Nodes[0].Stop()
+	cl.Nodes[0].Start()
+	c.Links[0].Inject(nil)
+	c.Links[1].Inject(locktest.Disconnect)
+	if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) }); d < node.MaxRoundSpan {
+		t.Errorf("the restarted master counted after %v", d)
+	}
 }
 
 // slowClock runs 0.9% slow since its epoch, at which it is 50 ms ahead.

@@ -22,7 +22,10 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	if req.OnAdmit != nil {
 		req.OnAdmit()
 	}
-	c := &Claim{engine: e, req: req, primitive: req.Primitive, longestTTL: req.TTL, states: make([]nodeState, len(e.nodes))}
+	c := &Claim{
+		engine: e, req: req, primitive: req.Primitive, longestTTL: req.TTL, lastRound: acquireRound,
+		states: make([]nodeState, len(e.nodes)),
+	}
 	start := e.clock.Now() // before the first message (I4)
 	op := c.acquireOp(start)
 	if req.Primitive == node.Semaphore {
@@ -132,7 +135,7 @@ func (a *acquisition) Reply(call *node.Call) {
 func (c *Claim) markHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.held, c.validRound = true, acquireRound
+	c.held, c.validRound = true, c.lastRound
 	for i := range c.states {
 		if v, answered := c.states[i].last.Vote(); answered {
 			c.reconcileNode(i, v)

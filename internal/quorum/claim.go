@@ -34,7 +34,7 @@ type Claim struct {
 	slot       int            // semaphore: -1 until a majority agrees
 	token      int64
 	longestTTL time.Duration // the longest TTL that was sent to a node
-	extensions int           // rounds, including repetitions
+	lastRound  int           // the number of the latest round that can give validity
 	foreign    bool          // created by another client, which may have indexed it as a long lock
 
 	mu         sync.Mutex  // synchronizes with late replies; acquired before round.mu and Engine.mu

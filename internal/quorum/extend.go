@@ -20,8 +20,8 @@ func (c *Claim) Extend(ttl time.Duration) *Extension {
 func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	e := c.engine
 	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.newOp(node.Repair, ttl)}
-	c.extensions++
-	x.latest, x.number = x, acquireRound+c.extensions
+	c.lastRound++
+	x.latest, x.number = x, c.lastRound
 	op := c.newOp(node.Extend, ttl)
 	for i, n := range e.nodes {
 		x.round.send(n, i, op, x)

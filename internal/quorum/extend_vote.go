@@ -6,7 +6,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// acquireRound is the number of a claim's first round. Those of its extensions follow.
+// acquireRound is the number of a claim's first round. Those of its confirmation and extensions follow.
 const acquireRound = 1
 
 var errRecentLoss = errors.New("it lost data less than a second ago, so its vote does not count yet")

@@ -28,6 +28,7 @@ func (e *Engine) isSlow(start drift.Instant) bool {
 
 // confirmSlowAcquire verifies the claim until the grants of the round acquired, whose result is res, count together.
 func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
+	c.lastRound++ // the validity rests on the confirmation, as a node may have lost its earlier grant
 	var grants overlap
 	for r, began := acquired, start; res.Won() && !grants.confirmedBy(c, r, began); {
 		r, began = c.engine.newRound(), c.engine.clock.Now()

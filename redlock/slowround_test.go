@@ -9,6 +9,7 @@ import (
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -90,6 +91,13 @@ func TestSlowRound_RepairIsNoSecondGrant(t *testing.T) {
 	})
 }
 
+// reloadLock stores the client's first lock on n, as a restart from an outdated file would.
+func reloadLock(n *memnode.Node, c *locktest.Client) {
+	op := c.Sent(node.Acquire)[0].Op
+	op.Kind, op.Guard, op.Cache = node.Repair, nil, nil
+	n.Run(&op)
+}
+
 // The second master grants an extension, reloads the old expiry, and grants the confirmation. By then the first has
 // lost the lock, so the two never had the new expiry at the same time.
 func TestSlowRound_RestartedMasterGivesNoSecondGrant(t *testing.T) {
@@ -110,9 +118,7 @@ func TestSlowRound_RestartedMasterGivesNoSecondGrant(t *testing.T) {
 		}
 		time.AfterFunc(ms, func() {
 			locktest.RestartEmpty(cl.Nodes[1])
-			reload := c.Sent(node.Acquire)[0].Op
-			reload.Kind, reload.Guard, reload.Cache, reload.TTL = node.Repair, nil, nil, ttl
-			cl.Nodes[1].Run(&reload)
+			reloadLock(cl.Nodes[1], c)
 			_, _ = rival.Health(t.Context())
 		})
 		time.AfterFunc(gap+ms, func() {
@@ -203,9 +209,7 @@ func TestSlowRound_ReloadedLockDoesNotConfirm(t *testing.T) {
 			_, err := rival.Mutex("a").TryAcquire(t.Context())
 			rivalErr <- err
 			locktest.RestartEmpty(cl.Nodes[0])
-			reload := c.Sent(node.Acquire)[0].Op
-			reload.Kind, reload.Cache = node.Repair, nil
-			cl.Nodes[0].Run(&reload)
+			reloadLock(cl.Nodes[0], c)
 		})
 		_, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
 		locktest.WantErr(t, <-rivalErr, nil)
@@ -228,9 +232,7 @@ func TestQuarantine_LostGrantBlocksExtension(t *testing.T) {
 			time.AfterFunc(ms, func() {
 				locktest.RestartEmpty(cl.Nodes[0])
 				if reloads {
-					reload := holder.Sent(node.Acquire)[0].Op
-					reload.Kind, reload.Guard, reload.Cache = node.Repair, nil, nil
-					cl.Nodes[0].Run(&reload)
+					reloadLock(cl.Nodes[0], holder)
 				}
 				holder.Links[0].Inject(nil)
 			})

@@ -71,23 +71,20 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 // Every master is full, but only with attempts that will fail.
 func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var winners atomic.Int32
-		var tries sync.WaitGroup
-		for i := range 6 {
-			c := cl.Client()
-			c.Inject(locktest.Latency(2 * ms))
-			c.Links[i%3].Inject(locktest.Latency(ms))
-			tries.Go(func() {
-				if _, err := c.Semaphore("a", 2).TryAcquire(t.Context()); err == nil {
-					winners.Add(1)
-				}
-			})
-		}
-		tries.Wait()
-		if winners.Load() == 0 {
+		winners := tryTogether(cl, withPermits(2), 6, func(caller, master int) time.Duration {
+			if caller%3 == master {
+				return ms
+			}
+			return 2 * ms
+		})
+		if winners == 0 {
 			t.Error("no caller got a permit")
 		}
 	})
+}
+
+func withPermits(n int) locktest.Factory {
+	return func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Semaphore("a", n, o...) }
 }
 
 // tryTogether makes each caller try once, all at the same time, and returns the number of winners. latency returns the
@@ -118,7 +115,7 @@ func TestTry_LastPermitsHaveWinners(t *testing.T) {
 	for _, tt := range []struct{ masters, free, callers int }{{3, 1, 3}, {4, 1, 4}, {5, 1, 30}, {3, 2, 30}} {
 		for seed := range locktest.Size(uint64(10), 2) {
 			locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
-				newLock := func(c *redlock.Client, _ ...redlock.Option) redlock.Locker { return c.Semaphore("a", 1+tt.free) }
+				newLock := withPermits(1 + tt.free)
 				locktest.Acquire(t, newLock(cl.Client(locktest.Seeded(0)).Client))
 				time.Sleep(ms)
 				rnd := rand.New(rand.NewPCG(seed, 0))

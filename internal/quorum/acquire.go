@@ -67,8 +67,8 @@ func (c *Claim) isYounger(votes []node.Vote) bool {
 }
 
 func (c *Claim) acquireOp(start drift.Instant) *node.Op {
-	op := c.newOp(node.Acquire, c.req.TTL)
-	op.Floor, op.Ticket, op.Fair = start.Wall.UnixMicro(), c.req.Ticket, c.req.Fair
+	op := c.newTimedOp(node.Acquire, c.req.TTL, start)
+	op.Ticket, op.Fair = c.req.Ticket, c.req.Fair
 	if d := c.req.Replaces; d != nil {
 		op.Replaces, op.TombstoneTTL = d.Holder, d.TTL
 	}

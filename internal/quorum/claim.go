@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
 )
 
@@ -77,6 +78,13 @@ func (c *Claim) Verify(ctx context.Context) Result {
 	return res
 }
 
+// newTimedOp is newOp for an operation that carries the client's time.
+func (c *Claim) newTimedOp(kind node.Kind, ttl time.Duration, now drift.Instant) *node.Op {
+	op := c.newOp(kind, ttl)
+	op.Floor = now.Wall.UnixMicro()
+	return op
+}
+
 func (c *Claim) newOp(kind node.Kind, ttl time.Duration) *node.Op {
 	op := &node.Op{
 		Kind: kind, Primitive: c.primitive, Keys: c.req.Keys, Permits: c.req.Permits, Slot: c.slot,
@@ -87,9 +95,6 @@ func (c *Claim) newOp(kind node.Kind, ttl time.Duration) *node.Op {
 		if !op.Guard.IsLong(d) {
 			op.Lifetime = max(op.Lifetime, d)
 		}
-	}
-	if kind == node.Extend || kind == node.Repair {
-		op.Floor = c.engine.clock.Now().Wall.UnixMicro()
 	}
 	if c.req.FenceIdleTTL > 0 {
 		op.CounterTTL = c.longestTTL + c.req.FenceIdleTTL

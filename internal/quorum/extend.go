@@ -19,10 +19,10 @@ func (c *Claim) Extend(ttl time.Duration) *Extension {
 
 func (c *Claim) startExtension(ttl time.Duration) *Extension {
 	e := c.engine
-	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), repair: c.newOp(node.Repair, ttl)}
 	c.lastRound++
-	x.latest, x.number = x, c.lastRound
-	op := c.newOp(node.Extend, ttl)
+	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), number: c.lastRound}
+	x.latest, x.repair = x, c.newTimedOp(node.Repair, ttl, x.start)
+	op := c.newTimedOp(node.Extend, ttl, x.start)
 	for i, n := range e.nodes {
 		x.round.send(n, i, op, x)
 	}

@@ -41,7 +41,7 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 		return
 	}
 	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
-		c.repairNode(i, c.newOp(node.Repair, c.longestTTL))
+		c.repairNode(i, c.newTimedOp(node.Repair, c.longestTTL, c.engine.clock.Now()))
 	}
 	if c.req.Ticket != nil {
 		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)

@@ -14,7 +14,7 @@ type Result struct {
 	Votes       []node.Vote   // by node; nil if the round was won
 	Interrupted bool          // the caller gave up before the round was decided
 	Late        bool          // a majority granted, but too slowly to leave a valid lease
-	Scattered   bool          // a majority granted different slots, so the semaphore is not full
+	Scattered   bool          // no granted slot won a majority, but the semaphore may not be full
 	Younger     bool          // failed acquire: an older attempt held some of the nodes
 	RoundTrip   time.Duration // failed acquire: how long the votes of its first round took
 	Start       drift.Instant // successful acquire or extension: the time just before its first message

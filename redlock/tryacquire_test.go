@@ -71,13 +71,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 // Every master is full, but only with attempts that will fail.
 func TestTry_SplitSemaphoreHasWinner(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		winners := tryTogether(cl, withPermits(2), 6, func(caller, master int) time.Duration {
-			if caller%3 == master {
-				return ms
-			}
-			return 2 * ms
-		})
-		if winners == 0 {
+		if tryTogether(cl, withPermits(2), 6, sites(3, ms)) == 0 {
 			t.Error("no caller got a permit")
 		}
 	})
@@ -109,6 +103,16 @@ func tryTogether(
 	return int(winners.Load())
 }
 
+// sites spreads callers and masters over n sites. The latency within a site is local, and between sites twice that.
+func sites(n int, local time.Duration) func(caller, master int) time.Duration {
+	return func(caller, master int) time.Duration {
+		if caller%n == master%n {
+			return local
+		}
+		return 2 * local
+	}
+}
+
 // Every master is full and names the same holder, but the last permits are only split among the callers.
 func TestTry_LastPermitsHaveWinners(t *testing.T) {
 	t.Parallel()
@@ -127,6 +131,23 @@ func TestTry_LastPermitsHaveWinners(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Two callers get half of the votes each. The refusals name the other permit's holder, so they do not show which caller
+// is older.
+func TestTry_EvenSplitOfLastPermitHasWinner(t *testing.T) {
+	for _, tt := range []struct{ masters, down int }{{4, 0}, {3, 1}, {5, 1}} {
+		locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.Acquire(t, cl.Client(locktest.Seeded(0)).Semaphore("a", 2))
+			time.Sleep(ms)
+			for _, n := range cl.Nodes[tt.masters-tt.down:] {
+				n.Stop()
+			}
+			if winners := tryTogether(cl, withPermits(2), 2, sites(2, 15*ms)); winners != 1 {
+				t.Errorf("%+v: %d winners", tt, winners)
+			}
+		})
 	}
 }
 
@@ -229,11 +250,60 @@ func TestTry_StaleTicketIsNoEvidence(t *testing.T) {
 			locktest.WantErr(t, err, context.DeadlineExceeded)
 			locktest.Release(t, l)
 			time.Sleep(500 * ms)
-			winners := tryTogether(cl, newLock, 2, func(caller, master int) time.Duration {
-				return ms * time.Duration(1+(caller+master)%2)
-			})
-			if winners != 1 {
+			if winners := tryTogether(cl, newLock, 2, sites(2, ms)); winners != 1 {
 				t.Errorf("%d winners", winners)
+			}
+		})
+	}
+}
+
+// Two readers reach only one master, and two writers split the others.
+func TestTry_ReadersOnMinorityAreNoEvidence(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			for _, link := range c.Links[1:] {
+				link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: time.Second} })
+			}
+			var readers sync.WaitGroup
+			for range 2 {
+				readers.Go(func() {
+					_, err := c.RWMutex("a").Reader().TryAcquire(t.Context())
+					locktest.WantErr(t, err, redlock.ErrNoQuorum)
+				})
+			}
+			time.Sleep(ms)
+			if winners := tryTogether(cl, locktest.ExclusiveKinds["writer"], 2, sites(2, ms)); winners != 1 {
+				t.Errorf("%d masters: %d winners", n, winners)
+			}
+			readers.Wait()
+			c.Inject(nil)
+			time.Sleep(2 * time.Second) // for the calls in flight
+		})
+	}
+}
+
+// The tickets of crashed waiters reserve all permits but one. Each caller gets that one on a different master, and
+// probably in a different slot.
+func TestTry_PermitBehindTicketsHasWinner(t *testing.T) {
+	for _, tt := range []struct{ masters, permits int }{{3, 2}, {3, 20}, {4, 20}, {5, 20}} {
+		locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
+			newLock, holder, crashed := withPermits(tt.permits), cl.Client(), cl.Client()
+			var leases []*redlock.Lease
+			for range tt.permits {
+				leases = append(leases, locktest.Acquire(t, newLock(holder.Client)))
+			}
+			for range tt.permits - 1 {
+				go func() { _, _ = newLock(crashed.Client).Acquire(t.Context()) }()
+			}
+			time.Sleep(50 * ms)
+			crashed.Inject(locktest.Disconnect)
+			for _, l := range leases {
+				locktest.Release(t, l)
+			}
+			time.Sleep(500 * ms)
+			if winners := tryTogether(cl, newLock, tt.masters, sites(tt.masters, ms)); winners != 1 {
+				t.Errorf("%+v: %d winners", tt, winners)
 			}
 		})
 	}

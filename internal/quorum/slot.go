@@ -35,12 +35,11 @@ func (c *Claim) recordFreedSlot() {
 	}
 }
 
-// mayHaveLastSlot reports whether a is a try that has a grant, although a majority has refused it as full. Each refusal
-// names only one holder, which can hide competing attempts that have split the last slots (I9). It waits briefly for
-// outstanding votes, so that a slow node does not delay every refusal.
+// mayHaveLastSlot reports whether a is a refused try that has a grant. A refusal names at most one holder, which can
+// hide competing attempts that have split the last slots (I9). It waits only briefly for outstanding votes, so that a
+// slow node does not delay every refusal.
 func (a *acquisition) mayHaveLastSlot(ctx context.Context, res Result, roundTrip time.Duration) bool {
-	shared := slices.ContainsFunc(res.Votes, func(v node.Vote) bool { return v.Shared })
-	if a.complete == nil || res.Interrupted || !shared || !Taken(res.Votes) {
+	if a.complete == nil || a.claim.req.Permits == 1 || res.Interrupted || res.Unreachable() {
 		return false
 	}
 	if res.Granted() == 0 {
@@ -81,7 +80,8 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 			c.slot = slot
 			return a, res
 		}
-		tried, taken = append(tried, slot), taken && Taken(res.Votes)
+		tried = append(tried, slot)
+		taken = taken && Held(res.Votes) // no waiter needs this slot, or it would not have been granted
 		slot, nodes = mostGrantedSlot(&first.round, tried)
 		if nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
 			break

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/redquorum/locks/internal/node"
@@ -20,6 +21,17 @@ func Taken(votes []node.Vote) bool {
 		}
 	}
 	return false
+}
+
+// Held is like [Taken], but does not count waiters.
+func Held(votes []node.Vote) bool {
+	votes = slices.Clone(votes)
+	for i := range votes {
+		if votes[i].Reason == node.Ahead {
+			votes[i].Reason = 0
+		}
+	}
+	return Taken(votes)
 }
 
 // countSupport counts the votes that are consistent with holder having the lock.

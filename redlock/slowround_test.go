@@ -272,6 +272,28 @@ func TestQuarantine_GrantOfSlowAcquireDoesNotCount(t *testing.T) {
 	})
 }
 
+// The first master grants the final slot while the request for another is in doubt there, and could move the grant.
+func TestQuarantine_MovableGrantDoesNotCount(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(op *node.Op) locktest.Fault {
+			if op.Exact {
+				return locktest.Fault{}
+			}
+			return locktest.Reply(node.Unanswered(locktest.ErrReplyLost))(op)
+		}))
+		c.Links[1].Inject(locktest.Only(node.Acquire, func(op *node.Op) locktest.Fault {
+			if op.Exact {
+				return locktest.Fault{}
+			}
+			return locktest.Reply(node.Vote{Verdict: node.Granted, Slot: 1 - op.Slot})(op) // forces a second round
+		}))
+		l := locktest.Acquire(t, c.Semaphore("a", 2))
+		time.Sleep(ms)
+		wantExtensionAwaitsRestart(t, cl, c, l)
+	})
+}
+
 // wantExtensionAwaitsRestart restarts the first master with its data, and checks that an extension that needs its vote
 // takes a second.
 func wantExtensionAwaitsRestart(t *testing.T, cl *locktest.Cluster, c *locktest.Client, l *redlock.Lease) {

@@ -101,20 +101,21 @@ func (ls *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
 	if res.Unreachable() || res.Late {
 		return true
 	}
-	// Any refusal can be due to a competing attempt, so different kinds do not add up to a majority. Only a holder that
-	// has stayed since an earlier attempt counts toward each.
-	oneHolder, shared, waiters := slices.Clone(res.Votes), slices.Clone(res.Votes), slices.Clone(res.Votes)
+	// A new holder may be a competing attempt, which does not stay. It does not add up to a majority with waiters, with
+	// readers, or with other new holders of a semaphore. Only readers cannot make each other fail.
+	isSemaphore := ls.primitive == node.Semaphore
+	holders, readers, waiters := slices.Clone(res.Votes), slices.Clone(res.Votes), slices.Clone(res.Votes)
 	for i, v := range res.Votes {
-		oneHolder[i].Shared = false
+		holders[i].Shared = v.Shared && isSemaphore && seen[v.Holder]
 		if v.Reason == node.Held && !seen[v.Holder] {
 			waiters[i].Reason = 0
-			if !v.Shared || ls.primitive == node.Semaphore { // only readers cannot make each other fail
-				shared[i].Reason = 0
+			if !v.Shared || isSemaphore {
+				readers[i].Reason = 0
 			}
 		}
 	}
 	// Ahead of an unfair caller, there is only a brief reservation for a waiter that may be gone.
-	return quorum.Held(oneHolder) || quorum.Held(shared) || ls.isFair() && quorum.Taken(waiters)
+	return quorum.Held(holders) || quorum.Held(readers) || ls.isFair() && quorum.Taken(waiters)
 }
 
 // splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.

@@ -151,6 +151,41 @@ func TestTry_EvenSplitOfLastPermitHasWinner(t *testing.T) {
 	}
 }
 
+// The refusals name a holder with a larger limit, which does not occupy the callers' only slot.
+func TestTry_SmallerLimitHasWinner(t *testing.T) {
+	for _, n := range []int{3, 4, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			first := locktest.Acquire(t, cl.Client().Semaphore("a", 1))
+			locktest.Acquire(t, cl.Client().Semaphore("a", 2))
+			locktest.Release(t, first)
+			time.Sleep(ms)
+			if winners := tryTogether(cl, withPermits(1), n, sites(n, ms)); winners != 1 {
+				t.Errorf("%d masters: %d winners", n, winners)
+			}
+		})
+	}
+}
+
+// Permits expire in a different order on each master, so refusals name different holders. One that stays is enough to
+// tell them from competing attempts.
+func TestTry_StayingPermitIsEvidence(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, others := cl.Client(), 0
+		full := func(holder string) locktest.Fault {
+			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: holder}}
+		}
+		c.Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
+			others++
+			return full(fmt.Sprint(others))
+		}))
+		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { return full("staying") }))
+		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
+		if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrUndecided) {
+			t.Error(err)
+		}
+	})
+}
+
 // Two masters are full, each with another attempt that is rolled back later. The third master's grant arrives last.
 func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -39,7 +39,7 @@ func (c *Claim) recordFreedSlot() {
 // hide competing attempts that have split the last slots (I9). It waits only briefly for outstanding votes, so that a
 // slow node does not delay every refusal.
 func (a *acquisition) mayHaveLastSlot(ctx context.Context, res Result, roundTrip time.Duration) bool {
-	if a.complete == nil || a.claim.req.Permits == 1 || res.Interrupted || res.Unreachable() {
+	if a.complete == nil || res.Interrupted || res.Unreachable() {
 		return false
 	}
 	if res.Granted() == 0 {

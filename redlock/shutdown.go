@@ -31,15 +31,16 @@ func (c *Client) Close() error {
 
 // Shutdown closes the client gracefully:
 //
-//   - Waiting callers fail with [ErrClosed].
+//   - Callers that are acquiring a lock fail with [ErrClosed], and their attempts are rolled back.
 //   - Functions running under [Do], [TryDo] or [Lead] are canceled with the cause ErrClosed, and keep their locks until
 //     they return. Shutdown waits for them, including those that have lost their lease.
 //   - All other leases are released immediately, so stop the work that they protect first.
 //   - The client's own connections are closed. Clients passed to [New] stay open.
 //
-// It returns nil if all functions have returned and all locks are released. Otherwise the error matches the context's
+// It returns nil if all functions have returned and all leases are released. Otherwise the error matches the context's
 // error or [ErrNoQuorum], and names each lock whose function was still running or whose release was not confirmed. Such
-// a lock may stay held until it expires.
+// a lock may stay held until it expires. So may that of an attempt, without an error, if ctx is done before the masters
+// have received its rollback.
 //
 // Shutdown then flushes observers and the logger, for at most two seconds regardless of ctx.
 //
@@ -54,6 +55,7 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	}
 	defer close(c.ended)
 	close(c.closed)
+	c.engine.CancelAcquires()
 	errs := endLeases(ctx, c.pending.appendRunning(c.scheduler.Close()))
 	c.drain(ctx)
 	errs = append(errs, c.pending.failedReleases()...)

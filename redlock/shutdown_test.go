@@ -209,6 +209,30 @@ func TestClose_DuringAcquire(t *testing.T) {
 	}
 }
 
+// The attempt would outlast the shutdown, and then have no connection for its rollback.
+func TestShutdown_RollsBackAttempt(t *testing.T) {
+	for _, kind := range []node.Kind{node.Acquire, node.Raise} {
+		locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.ScatterCounters(t, cl) // force a raise round
+			c := cl.Client()
+			for _, link := range c.Links {
+				link.Inject(locktest.Only(kind, locktest.DropReply))
+			}
+			var acquire sync.WaitGroup
+			acquire.Go(func() {
+				_, err := newLock(c.Client).TryAcquire(t.Context())
+				locktest.WantErr(t, err, redlock.ErrClosed)
+			})
+			time.Sleep(ms)
+			ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
+			defer cancel()
+			locktest.WantErr(t, c.Shutdown(ctx), nil)
+			acquire.Wait()
+			cl.WantFree()
+		})
+	}
+}
+
 func TestClose_DuringReleaseOrExtend(t *testing.T) {
 	ops := map[string]func(*redlock.Lease, context.Context) error{
 		"release": (*redlock.Lease).Release,

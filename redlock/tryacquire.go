@@ -101,21 +101,9 @@ func (ls *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
 	if res.Unreachable() || res.Late {
 		return true
 	}
-	// A new holder may be a competing attempt, which does not stay. It does not add up to a majority with waiters, with
-	// readers, or with other new holders of a semaphore. Only readers cannot make each other fail.
-	isSemaphore := ls.primitive == node.Semaphore
-	holders, readers, waiters := slices.Clone(res.Votes), slices.Clone(res.Votes), slices.Clone(res.Votes)
-	for i, v := range res.Votes {
-		holders[i].Shared = v.Shared && isSemaphore && seen[v.Holder]
-		if v.Reason == node.Held && !seen[v.Holder] {
-			waiters[i].Reason = 0
-			if !v.Shared || isSemaphore {
-				readers[i].Reason = 0
-			}
-		}
-	}
+	held, queued := quorum.Conclusive(res.Votes, ls.primitive, seen)
 	// Ahead of an unfair caller, there is only a brief reservation for a waiter that may be gone.
-	return quorum.Held(holders) || quorum.Held(readers) || ls.isFair() && quorum.Taken(waiters)
+	return held || queued && ls.isFair()
 }
 
 // splitDeadline returns until when a try waits for the holders that refused its first attempt to roll back.

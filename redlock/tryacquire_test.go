@@ -318,6 +318,25 @@ func TestTry_ReadersOnMinorityAreNoEvidence(t *testing.T) {
 	}
 }
 
+// One master has two readers and another a competing attempt. Only the last vote shows that readers hold the lock.
+func TestTry_AwaitsVoteThatShowsReaders(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		readers, c := cl.Client(), cl.Client()
+		readers.Links[2].Inject(locktest.Disconnect)
+		for range 2 {
+			locktest.Acquire(t, readers.RWMutex("a").Reader())
+		}
+		c.Links[1].Inject(locktest.Latency(ms))
+		c.Links[2].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "competitor"}))
+		_, err := c.RWMutex("a").Writer().TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired)
+		if n := len(c.Sent(node.Acquire)); n != 1 {
+			t.Errorf("%d attempts", n)
+		}
+		time.Sleep(ms) // for the calls in flight
+	})
+}
+
 // The tickets of crashed waiters reserve all permits but one. Each caller gets that one on a different master, and
 // probably in a different slot.
 func TestTry_PermitBehindTicketsHasWinner(t *testing.T) {

@@ -32,7 +32,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		op.Slot, op.Ranked, c.slot = c.proposeSlot(share), req.Ranked, -1
 	}
 	a := c.sendAcquire(op)
-	res := a.wait(ctx, req.Timeout)
+	res := c.awaitRound(ctx, &a.round)
 	roundTrip := max(0, e.clock.Since(start)-res.stalled)
 	if req.Primitive == node.Semaphore && (res.Won() || a.mayHaveLastSlot(ctx, res, roundTrip)) {
 		a, res = c.agreeOnSlot(ctx, a, res, start)
@@ -56,6 +56,12 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		c.releasePredecessor()
 	}
 	return c, res
+}
+
+// awaitRound waits for one of the rounds of an attempt, which [Engine.CancelAcquires] interrupts.
+func (c *Claim) awaitRound(ctx context.Context, r *round) Result {
+	r.canceled = c.engine.acquiresCanceled
+	return r.wait(ctx, c.req.Timeout)
 }
 
 // isYounger reports whether a node refused because of an older claim. Holder IDs increase with time. Clocks may differ,

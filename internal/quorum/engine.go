@@ -40,11 +40,15 @@ type Engine struct {
 	resolved chan struct{} // closed when ResolveQuarantine finishes; nil unless it is running
 
 	draining chan struct{} // closed by Drain to unblock the callers waiting at a limiter
+
+	acquiresCanceled <-chan struct{}
+	cancelAcquires   context.CancelFunc
 }
 
 // New returns an engine over nodes. factor is the drift factor of [drift.Validity].
 func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) *Engine {
 	draining := make(chan struct{})
+	acquiring, cancelAcquires := context.WithCancel(context.Background())
 	e := &Engine{
 		nodes:          nodes,
 		clock:          clock,
@@ -52,12 +56,15 @@ func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) 
 		driftFactor:    factor,
 		releaseRetries: make([]releaseRetryQueue, len(nodes)),
 		inflight:       1,
-		acquires:       newAdmission(draining),
+		acquires:       newAdmission(acquiring.Done()),
 		releases:       newLimiter(draining),
 		heartbeats:     newAdmission(draining),
 		draining:       draining,
 		drained:        make(chan struct{}),
 		unresponsive:   make([]atomic.Bool, len(nodes)),
+
+		acquiresCanceled: acquiring.Done(),
+		cancelAcquires:   cancelAcquires,
 	}
 	for range nodes {
 		e.dequeues = append(e.dequeues, newLimiter(draining))
@@ -126,9 +133,13 @@ func (e *Engine) addInflight(n int) {
 	}
 }
 
-// Drain waits until nothing is in flight or ctx is done, and then closes the engine. Unacknowledged releases are
-// retried only briefly. Drain must be called at most once.
+// CancelAcquires interrupts all current and future attempts, so that they roll back while the connections are open (I5).
+func (e *Engine) CancelAcquires() { e.cancelAcquires() }
+
+// Drain cancels acquires, waits until nothing is in flight or ctx is done, and then closes the engine. Unacknowledged
+// releases are retried only briefly. Drain must be called at most once.
 func (e *Engine) Drain(ctx context.Context) {
+	e.CancelAcquires()
 	for i := range e.releaseRetries {
 		e.releaseRetries[i].close()
 	}

@@ -41,7 +41,7 @@ func (c *Claim) confirmSlowAcquire(ctx context.Context, acquired *round, res Res
 				r.countVote(node.Refused)
 			}
 		}
-		res = r.wait(ctx, c.req.Timeout)
+		res = c.awaitRound(ctx, r)
 		r.dropQueued()
 	}
 	if !res.Won() {

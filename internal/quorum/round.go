@@ -14,10 +14,11 @@ import (
 // round is one operation on all nodes. Votes are counted on the nodes' goroutines, so a round needs none of its own,
 // however slow a node is. See "Fan-out" in docs/algorithm.md.
 type round struct {
-	engine  *Engine
-	calls   []node.Call   // by node
-	acquire *node.Op      // nil unless the round is an acquire
-	args    node.ArgCache // of an acquire or release
+	engine   *Engine
+	calls    []node.Call     // by node
+	acquire  *node.Op        // nil unless the round is an acquire
+	args     node.ArgCache   // of an acquire or release
+	canceled <-chan struct{} // if not nil, interrupts wait like its context
 
 	mu         sync.Mutex
 	tally      Tally
@@ -66,9 +67,11 @@ func (r *round) dropQueued() {
 	}
 }
 
-func (r *round) isDecided() bool {
+func (r *round) isDecided() bool { return isClosed(r.decided) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-r.decided:
+	case <-c:
 		return true
 	default:
 		return false
@@ -130,7 +133,7 @@ func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	}
 	switch {
 	case r.isDecided():
-	case ctx.Err() == nil:
+	case ctx.Err() == nil && !isClosed(r.canceled):
 		r.markUnresponsive()
 		r.forceDecision(fmt.Errorf(
 			"no answer within %v: check the master, or raise the node timeout if it is far away", timeout))
@@ -143,11 +146,13 @@ func (r *round) wait(ctx context.Context, timeout time.Duration) Result {
 	return r.result()
 }
 
-// awaitDecision waits until the round is decided, the timer fires, or ctx is done. It reports whether the timer fired.
+// awaitDecision waits until the round is decided, the timer fires, or it is interrupted. It reports whether the timer
+// fired.
 func (r *round) awaitDecision(ctx context.Context, timer *time.Timer) (timedOut bool) {
 	select {
 	case <-r.decided:
 	case <-ctx.Done():
+	case <-r.canceled:
 	case <-timer.C:
 		return true
 	}

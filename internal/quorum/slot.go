@@ -50,6 +50,8 @@ func (a *acquisition) mayHaveLastSlot(ctx context.Context, res Result, roundTrip
 		case <-timer.C:
 		case <-ctx.Done():
 			return false
+		case <-a.canceled:
+			return false
 		}
 	}
 	_, grants := mostGrantedSlot(&a.round, nil)
@@ -76,12 +78,13 @@ func (c *Claim) agreeOnSlot(ctx context.Context, first *acquisition, res Result,
 			op.Ticket = &seen
 		}
 		a = c.sendAcquire(op)
-		if res = a.wait(ctx, c.req.Timeout); res.Won() {
+		if res = c.awaitRound(ctx, &a.round); res.Won() {
 			c.slot = slot
 			return a, res
 		}
 		tried = append(tried, slot)
-		taken = taken && Held(res.Votes) // no waiter needs this slot, or it would not have been granted
+		// Waiters ahead are no evidence: a node had this slot to spare, and competitors may have taken it elsewhere.
+		taken = taken && hasHolder(res.Votes, func(v node.Vote) bool { return v.Shared })
 		slot, nodes = mostGrantedSlot(&first.round, tried)
 		if nodes == 0 || res.Interrupted || c.engine.remainingValidity(c.req.TTL, start) <= 0 {
 			break

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/redquorum/locks/internal/node"
@@ -15,33 +14,41 @@ var errUnresponsive = errors.New("not awaited, as it did not answer its last req
 // the same holder, for shared holders, or for waiters ahead. Any other refusals may come from competing attempts that
 // fail too.
 func Taken(votes []node.Vote) bool {
+	return hasHolder(votes, func(v node.Vote) bool { return v.Shared || v.Reason == node.Ahead })
+}
+
+// Conclusive is a stricter [Taken], for a caller that is about to give up. It reports whether a majority refused for
+// holders, and whether one refused for waiters. seen has the holders that the caller's earlier attempts met.
+//
+// A new holder may be a competing attempt, which does not stay. It does not add up to a majority with waiters, with
+// readers, or with other new holders of a semaphore. Only readers cannot make each other fail.
+func Conclusive(votes []node.Vote, primitive node.Primitive, seen map[string]bool) (held, queued bool) {
+	readers, waiters := make([]bool, len(votes)), make([]bool, len(votes))
+	for i, v := range votes {
+		stays := v.Reason == node.Held && seen[v.Holder]
+		readers[i] = stays || v.Shared && primitive != node.Semaphore
+		waiters[i] = stays || v.Reason == node.Ahead
+	}
+	isStayingPermit := func(v node.Vote) bool { return primitive == node.Semaphore && v.Shared && seen[v.Holder] }
+	return HasMajority(readers) || hasHolder(votes, isStayingPermit), HasMajority(waiters)
+}
+
+// hasHolder reports whether a majority of the votes names one holder or satisfies supports.
+func hasHolder(votes []node.Vote, supports func(node.Vote) bool) bool {
 	for _, v := range votes {
-		if v.Verdict == node.Refused && countSupport(votes, v.Holder) >= Size(len(votes)) {
+		if v.Verdict == node.Refused && countSupport(votes, v.Holder, supports) >= Size(len(votes)) {
 			return true
 		}
 	}
 	return false
 }
 
-// Held is like [Taken], but does not count waiters.
-func Held(votes []node.Vote) bool {
-	votes = slices.Clone(votes)
-	for i := range votes {
-		if votes[i].Reason == node.Ahead {
-			votes[i].Reason = 0
-		}
-	}
-	return Taken(votes)
-}
-
-// countSupport counts the votes that are consistent with holder having the lock.
-func countSupport(votes []node.Vote, holder string) (n int) {
+// countSupport counts the votes that are consistent with holder having the lock, or satisfy supports.
+func countSupport(votes []node.Vote, holder string, supports func(node.Vote) bool) (n int) {
 	holder, minHold := strings.CutPrefix(holder, node.ReleasedPrefix)
 	for _, v := range votes {
 		switch {
-		case v.Reason == node.Ahead:
-			n++
-		case v.Reason == node.Held && (v.Shared || strings.TrimPrefix(v.Holder, node.ReleasedPrefix) == holder):
+		case supports(v), v.Reason == node.Held && strings.TrimPrefix(v.Holder, node.ReleasedPrefix) == holder:
 			n++
 		case minHold && v.Verdict == node.Unknown && !errors.Is(v.Err, ErrNotAwaited):
 			n++ // only a winner leaves a minimum hold, so the rest of its majority may be among the failed nodes
@@ -61,7 +68,15 @@ func (r *round) lacksEvidence() bool {
 	if r.acquire == nil || r.acquire.Ticket != nil && !r.acquire.Ticket.New {
 		return false
 	}
-	return r.tally.Outcome() == Lost && !r.tally.Unreachable() && !Taken(r.votes(ErrNotAwaited))
+	if r.tally.Outcome() != Lost || r.tally.Unreachable() {
+		return false
+	}
+	votes := r.votes(ErrNotAwaited)
+	if r.acquire.Ticket != nil || r.acquire.Primitive == node.Semaphore { // see mayHaveLastSlot
+		return !Taken(votes)
+	}
+	held, queued := Conclusive(votes, r.acquire.Primitive, nil)
+	return !held && !queued
 }
 
 // isStalled reports whether the round is an acquire on which a quorum has voted, and only unresponsive nodes could

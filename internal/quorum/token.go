@@ -47,7 +47,7 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	for attempt := 1; ; attempt++ {
 		c.token = token
 		r := e.startRound(c.newOp(node.Raise, 0), agreed)
-		res := r.wait(ctx, c.req.Timeout)
+		res := c.awaitRound(ctx, r)
 		if res.Won() {
 			return res
 		}

@@ -136,6 +136,60 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 	}
 }
 
+// Simultaneous acquires leave permits on bare majorities. Unless they are repaired, the masters count too many free
+// slots and admit the second waiter.
+func TestSemaphore_FIFOAfterSimultaneousAcquires(t *testing.T) {
+	t.Parallel()
+	const permits = 20
+	for seed := range locktest.Size(10, 2) {
+		locktest.Run(t, 3+seed%2*2, func(t *testing.T, cl *locktest.Cluster) {
+			rnd := rand.New(rand.NewPCG(uint64(seed), 0))
+			leases := make([]*redlock.Lease, permits)
+			var holders sync.WaitGroup
+			for i := range leases {
+				c := cl.Client(locktest.Seeded(100*seed + i))
+				for _, link := range c.Links {
+					link.Inject(locktest.Latency(ms/2 + time.Duration(rnd.Int64N(int64(2*ms)))))
+				}
+				sem := c.Semaphore("a", permits, redlock.WithTTL(time.Minute))
+				holders.Go(func() { leases[i] = locktest.Acquire(t, sem) })
+			}
+			holders.Wait()
+			granted := make(chan int, 2)
+			for waiter := range 2 {
+				c := cl.Client(locktest.Seeded(100*seed + permits + waiter))
+				c.Inject(locktest.Latency(ms))
+				go func() {
+					if _, err := c.Semaphore("a", permits).Acquire(t.Context()); err == nil {
+						granted <- waiter
+					}
+				}()
+				time.Sleep(time.Second)
+			}
+			for want := range 2 {
+				locktest.Release(t, leases[want])
+				if got := <-granted; got != want {
+					t.Errorf("seed %d: waiter %d got the permit of waiter %d", seed, got, want)
+				}
+			}
+			time.Sleep(time.Second) // for the calls in flight
+		})
+	}
+}
+
+func TestSemaphore_ReleaseStopsRepair(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[0].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "competitor"}))
+		l := locktest.Acquire(t, c.Semaphore("a", 2))
+		locktest.Release(t, l)
+		time.Sleep(2 * locktest.NodeTimeout)
+		if n := len(c.Links[0].Sent(node.Repair)); n != 1 {
+			t.Errorf("%d repairs, want only the one before the release", n)
+		}
+	})
+}
+
 func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 	for _, test := range []struct{ n, down, permits int }{{3, 0, 64}, {3, 1, 64}, {5, 2, 64}, {5, 0, 1}, {3, 1, 2}} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {

@@ -31,7 +31,7 @@ func (c *Client) Close() error {
 
 // Shutdown closes the client gracefully:
 //
-//   - Callers that are acquiring a lock fail with [ErrClosed], and their attempts are rolled back.
+//   - Waiting callers fail with [ErrClosed], and attempts in flight are rolled back.
 //   - Functions running under [Do], [TryDo] or [Lead] are canceled with the cause ErrClosed, and keep their locks until
 //     they return. Shutdown waits for them, including those that have lost their lease.
 //   - All other leases are released immediately, so stop the work that they protect first.
@@ -39,8 +39,8 @@ func (c *Client) Close() error {
 //
 // It returns nil if all functions have returned and all leases are released. Otherwise the error matches the context's
 // error or [ErrNoQuorum], and names each lock whose function was still running or whose release was not confirmed. Such
-// a lock may stay held until it expires. So may that of an attempt, without an error, if ctx is done before the masters
-// have received its rollback.
+// a lock may stay held until it expires. So may that of an attempt, without an error, if the masters have not received
+// its rollback within four node timeouts or before ctx is done.
 //
 // Shutdown then flushes observers and the logger, for at most two seconds regardless of ctx.
 //

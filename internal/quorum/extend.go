@@ -128,7 +128,7 @@ func (x *Extension) Reply(call *node.Call) {
 	}
 	for i := range c.states {
 		if c.states[i].lost {
-			c.repairNode(i, x.repair)
+			c.repairNode(i, x.repair, nil)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"slices"
+	"time"
 
 	"github.com/redquorum/locks/internal/node"
 )
@@ -17,13 +18,14 @@ func (c *Claim) NeedsRepair() bool {
 	})
 }
 
-// repairNode restores the claim on node i, unless an acquire or repair is still in flight there. The caller holds mu.
-func (c *Claim) repairNode(i int, op *node.Op) {
+// repairNode restores the claim on node i, unless an acquire or repair is still in flight there. The receiver may be
+// nil. The caller holds mu.
+func (c *Claim) repairNode(i int, op *node.Op, receiver node.Receiver) {
 	s := &c.states[i]
 	if _, answered := s.last.Vote(); !answered {
 		return
 	}
-	s.addCall(&node.Call{Op: op, Node: i})
+	s.addCall(&node.Call{Op: op, Node: i, To: receiver})
 	s.lost = false
 	c.engine.nodes[i].Put(s.last)
 }
@@ -41,9 +43,41 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 		return
 	}
 	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
-		c.repairNode(i, c.newTimedOp(node.Repair, c.longestTTL, c.engine.clock.Now()))
+		slotRepair{c, slotRepairRetries}.send(i)
 	}
 	if c.req.Ticket != nil {
 		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
 	}
+}
+
+// slotRepairRetries is how often a refused slotRepair is repeated: after 1/64, 1/16, 1/4 and one whole node timeout.
+const slotRepairRetries = 4
+
+// slotRepair stores a new permit on a node that lacks it. It retries while another holder has the slot, as that is
+// usually a competing attempt. A node without the permit would count a free slot, and admit waiters out of order (I8).
+type slotRepair struct {
+	claim   *Claim
+	retries int // that remain
+}
+
+// send sends the repair to node i. The caller holds the claim's mu.
+func (r slotRepair) send(i int) {
+	c := r.claim
+	c.repairNode(i, c.newTimedOp(node.Repair, c.longestTTL, c.engine.clock.Now()), r)
+}
+
+// Reply implements [node.Receiver].
+func (r slotRepair) Reply(call *node.Call) {
+	if v, _ := call.Vote(); v.Reason != node.Held || r.retries == 0 {
+		return
+	}
+	c := r.claim
+	r.retries--
+	time.AfterFunc(c.req.Timeout>>(2*r.retries), func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.released && c.states[call.Node].last == call {
+			r.send(call.Node)
+		}
+	})
 }

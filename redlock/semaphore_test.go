@@ -190,6 +190,22 @@ func TestSemaphore_ReleaseStopsRepair(t *testing.T) {
 	})
 }
 
+// A competitor refuses the first repair, and the second cannot be sent.
+func TestSemaphore_FailedRepairExtendsEarly(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[0].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "competitor"}))
+		locktest.Acquire(t, c.Semaphore("a", 2, redlock.WithTTL(time.Minute), redlock.WithAutoExtend(true)))
+		c.Links[0].Inject(locktest.Disconnect)
+		time.Sleep(locktest.NodeTimeout)
+		c.Inject(nil)
+		time.Sleep(5 * time.Second) // the regular extension takes at least twice as long
+		if len(c.Sent(node.Extend)) == 0 {
+			t.Error("no early extension")
+		}
+	})
+}
+
 func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 	for _, test := range []struct{ n, down, permits int }{{3, 0, 64}, {3, 1, 64}, {5, 2, 64}, {5, 0, 1}, {3, 1, 2}} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {

@@ -78,6 +78,7 @@ func (r slotRepair) Reply(call *node.Call) {
 		defer c.mu.Unlock()
 		if !c.released && c.states[call.Node].last == call {
 			r.send(call.Node)
+			c.states[call.Node].lost = true // the retry may fail without a refusal, so an extension must check
 		}
 	})
 }

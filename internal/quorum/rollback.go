@@ -13,7 +13,7 @@ type nodeState struct {
 	earlier []*node.Call // calls that were still in flight when last was sent
 	wasSet  bool         // an earlier call was granted
 	inDoubt int          // earlier calls that ended without a reply and may still set the lock
-	lost    bool         // an extension found the claim missing
+	lost    bool         // an extension or repair found the claim missing
 
 	grantedRound int // the last round in which its grant counted, or 0
 }

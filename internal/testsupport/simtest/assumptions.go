@@ -80,6 +80,11 @@ func (h *History) tokenMayFall(o *acquisition) bool {
 	if len(p.Offsets) > 0 {
 		skew = slices.Max(p.Offsets) - slices.Min(p.Offsets)
 	}
+	for _, f := range p.Faults {
+		if o.erased && o.called <= f.At && f.At <= h.now() { // without a quarantine, a host votes before it is synchronized
+			skew = max(skew, f.Behind)
+		}
+	}
 	if skew == 0 && p.Guard && !expired && !o.erased {
 		return false // the quarantine covers the clocks of clients
 	}

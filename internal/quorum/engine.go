@@ -39,32 +39,27 @@ type Engine struct {
 	drained  chan struct{} // closed when closed is set
 	resolved chan struct{} // closed when ResolveQuarantine finishes; nil unless it is running
 
-	draining chan struct{} // closed by Drain to unblock the callers waiting at a limiter
-
-	acquiresCanceled <-chan struct{}
-	cancelAcquires   context.CancelFunc
+	acquiresCanceled chan struct{} // closed by CancelAcquires
+	draining         chan struct{} // closed by Drain to unblock the callers waiting at the other limiters
 }
 
 // New returns an engine over nodes. factor is the drift factor of [drift.Validity].
 func New(nodes []node.Node, clock drift.Clock, rand drift.Rand, factor float64) *Engine {
-	draining := make(chan struct{})
-	acquiring, cancelAcquires := context.WithCancel(context.Background())
+	acquiresCanceled, draining := make(chan struct{}), make(chan struct{})
 	e := &Engine{
-		nodes:          nodes,
-		clock:          clock,
-		rand:           rand,
-		driftFactor:    factor,
-		releaseRetries: make([]releaseRetryQueue, len(nodes)),
-		inflight:       1,
-		acquires:       newAdmission(acquiring.Done()),
-		releases:       newLimiter(draining),
-		heartbeats:     newAdmission(draining),
-		draining:       draining,
-		drained:        make(chan struct{}),
-		unresponsive:   make([]atomic.Bool, len(nodes)),
-
-		acquiresCanceled: acquiring.Done(),
-		cancelAcquires:   cancelAcquires,
+		nodes:            nodes,
+		clock:            clock,
+		rand:             rand,
+		driftFactor:      factor,
+		releaseRetries:   make([]releaseRetryQueue, len(nodes)),
+		inflight:         1,
+		acquires:         newAdmission(acquiresCanceled),
+		releases:         newLimiter(draining),
+		heartbeats:       newAdmission(draining),
+		draining:         draining,
+		drained:          make(chan struct{}),
+		unresponsive:     make([]atomic.Bool, len(nodes)),
+		acquiresCanceled: acquiresCanceled,
 	}
 	for range nodes {
 		e.dequeues = append(e.dequeues, newLimiter(draining))
@@ -134,12 +129,12 @@ func (e *Engine) addInflight(n int) {
 }
 
 // CancelAcquires interrupts all current and future attempts, so that they roll back while the connections are open (I5).
-func (e *Engine) CancelAcquires() { e.cancelAcquires() }
+// Call it at most once, before [Engine.Drain].
+func (e *Engine) CancelAcquires() { close(e.acquiresCanceled) }
 
-// Drain cancels acquires, waits until nothing is in flight or ctx is done, and then closes the engine. Unacknowledged
-// releases are retried only briefly. Drain must be called at most once.
+// Drain waits until nothing is in flight or ctx is done, and then closes the engine. Unacknowledged releases are
+// retried only briefly. Drain must be called at most once.
 func (e *Engine) Drain(ctx context.Context) {
-	e.CancelAcquires()
 	for i := range e.releaseRetries {
 		e.releaseRetries[i].close()
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // answerOrResend answers c with v, or schedules it to be resent. An acquire must never run after its own release, so
-// once one call is resent, the later ones are too. A granted call is answered immediately, but unless it is an acquire
-// it is also repeated, since it may have run too early.
+// once one call is resent, the later ones are too. A granted call is answered immediately. It is also repeated, since
+// it may have run too early, unless it sets a lock: no release would know that the repetition may still arrive (I5).
 func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	defer p.pending.Done()
 	if len(p.resends) == 0 && !resend {
@@ -19,15 +19,15 @@ func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	if v.Ticket > 0 && op.Ticket != nil && op.Ticket.New {
 		c.Op = withStoredTicket(*op)
 	}
-	if v.Verdict == node.Granted {
-		if op.Kind == node.Acquire {
-			p.cancelResends(op.Holder)
-		}
-		c.Answer(v)
-		c = &node.Call{Op: op}
-	}
-	if v.Verdict != node.Granted || op.Kind != node.Acquire {
+	switch {
+	case v.Verdict != node.Granted:
 		p.resends = append(p.resends, c)
+	case op.Kind == node.Acquire || op.Kind == node.Repair:
+		p.cancelResends(op.Holder)
+		c.Answer(v)
+	default:
+		c.Answer(v)
+		p.resends = append(p.resends, &node.Call{Op: op})
 	}
 	p.needsResend.Store(true)
 	p.queue.wake()
@@ -42,7 +42,7 @@ func withStoredTicket(op node.Op) *node.Op {
 	return &op
 }
 
-// cancelResends refuses the acquires of holder that are waiting to be resent. A later one was granted, and they would
+// cancelResends refuses the acquires of holder that are waiting to be resent. A later call was granted, and they would
 // move its permit to another slot (I2).
 func (p *pipelinedConn) cancelResends(holder string) {
 	p.resends = slices.DeleteFunc(p.resends, func(c *node.Call) bool {

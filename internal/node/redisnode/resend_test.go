@@ -56,6 +56,25 @@ func TestResend_SkipsSupersededAcquire(t *testing.T) {
 	})
 }
 
+// The claim would not know of a repeated repair, which could restore the lock after a release without a tombstone.
+func TestResend_SkipsGrantedRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, server := newPipeConn(t)
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		release, repair := call(nil, node.Release, "x", "a"), call(nil, node.Repair, "y", "b")
+		p.send([]*node.Call{release, repair}, false)
+		_, _ = io.WriteString(server, "-NOSCRIPT\r\n:1\r\n")
+		synctest.Wait()
+		if len(p.resends) != 1 || p.resends[0] != release {
+			t.Errorf("%d calls are to be resent, want only the release", len(p.resends))
+		}
+		if v, _ := repair.Vote(); v.Verdict != node.Granted {
+			t.Errorf("repair: %+v", v)
+		}
+		p.close()
+	})
+}
+
 // The server lacks the script of the rollback, so it first refuses the acquire behind it.
 func TestResend_AcquireRemovesItsTicket(t *testing.T) {
 	s := redistest.Start(t, 1)[0]

@@ -76,7 +76,7 @@ func (r slotRepair) Reply(call *node.Call) {
 	time.AfterFunc(c.req.Timeout>>(2*r.retries), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if !c.released && c.states[call.Node].last == call {
+		if !c.released {
 			r.send(call.Node)
 			c.states[call.Node].lost = true // the retry may fail without a refusal, so an extension must check
 		}

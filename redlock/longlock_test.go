@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +59,31 @@ func TestLongLock_OnlyWitnessMissesOneCheck(t *testing.T) {
 		}))
 		locktest.WantExclusive(t, l, rival, 10*time.Second)
 	})
+}
+
+// The rounds that a stopped master has missed do not count as retries of another.
+func TestLongLock_WitnessIsRetriedBesideStoppedMaster(t *testing.T) {
+	for lost := range int32(4) {
+		locktest.RunWithDefaultMaxTTL(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+			holder := cl.Client()
+			holder.Links[3].Inject(locktest.Disconnect)
+			holder.Links[4].Inject(locktest.Disconnect)
+			l := locktest.Acquire(t, holder.Mutex("a", longTTL))
+			cl.Nodes[2].Stop()
+			locktest.RestartEmpty(cl.Nodes[1])
+			locktest.RestartEmpty(cl.Nodes[3])
+			time.Sleep(2 * time.Minute)
+			rival := cl.Client()
+			var checks atomic.Int32
+			rival.Links[0].Inject(locktest.Only(node.Check, func(op *node.Op) locktest.Fault {
+				if checks.Add(1) == lost+1 {
+					return locktest.DropReply(op)
+				}
+				return locktest.Fault{}
+			}))
+			locktest.WantExclusive(t, l, rival, 10*time.Second)
+		})
+	}
 }
 
 func TestLongLock_SurvivesRollingRestarts(t *testing.T) {
@@ -288,6 +314,22 @@ func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
 		if locktest.HasLock(t, cl.Nodes[0], "a", l.Holder()) {
 			t.Fatal("setup: the release has not arrived")
 		}
+		cl.RollingRestart(2)
+		locktest.WantTry(t, cl.Client().Mutex("a"), nil)
+	})
+}
+
+// The late release arrives while the client closes, and its reply is lost.
+func TestLongLock_UnacknowledgedReleaseRemovesCopies(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", longTTL))
+		time.Sleep(time.Second)
+		c.Links[0].Inject(locktest.Disconnect)
+		locktest.Release(t, l)
+		cl.RollingRestart(1)
+		c.Links[0].Inject(locktest.DropReply)
+		locktest.WantErr(t, c.Close(), nil)
 		cl.RollingRestart(2)
 		locktest.WantTry(t, cl.Client().Mutex("a"), nil)
 	})

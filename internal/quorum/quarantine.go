@@ -62,16 +62,15 @@ func (e *Engine) ResolveQuarantine() <-chan struct{} {
 // only after about a second, which gives that client time to resolve it on all nodes.
 func (e *Engine) resolveQuarantines() {
 	resolutions := make([]node.Op, len(e.nodes))
+	var states restartStates
 	for delay, incomplete := minCheckInterval, 0; ; {
-		start := e.clock.Now()
-		res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, func(i int) *node.Op {
+		states = e.checkNodes(states, func(i int) *node.Op {
 			return &node.Op{
-				Kind: node.Check, Guard: e.guard, Floor: start.Wall.UnixMicro(),
+				Kind: node.Check, Guard: e.guard, Floor: e.clock.Now().Wall.UnixMicro(),
 				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, Lifetime: resolutions[i].Lifetime,
 				RestartQuarantine: delay == node.MaxRoundSpan,
 			}
 		})
-		states := newRestartStates(res.Votes, e.clock.Since(start))
 		incomplete++
 		if states.replies() == len(e.nodes) {
 			incomplete = 0
@@ -89,6 +88,19 @@ func (e *Engine) resolveQuarantines() {
 			}
 		}
 	}
+}
+
+// checkNodes runs one Check round. It retries a node that replied to the previous round but not to this one, so that a
+// single lost reply cannot hide the only node that knows of a long lock.
+func (e *Engine) checkNodes(previous restartStates, check func(i int) *node.Op) restartStates {
+	start := e.clock.Now()
+	res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, check)
+	for i, state := range previous.nodes {
+		if state != nil && res.Votes[i].Restart == nil {
+			res.Votes[i] = e.callNode(i, check(i))
+		}
+	}
+	return newRestartStates(res.Votes, e.clock.Since(start))
 }
 
 // prepareResolutions fills resolutions with what the next Check sends to each node, after copying the long locks to it.

@@ -108,7 +108,8 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 		retries.markResponsive()
 	}
 	rel.unanswered = v.Delivery != node.Replied
-	if settled && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
+	final := settled || isClosed(e.draining) // a closing client may never get the acknowledgment
+	if final && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
 		rel.releaseCopies()
 	}
 	switch {

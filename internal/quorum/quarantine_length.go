@@ -54,10 +54,10 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	return max(left, minQuarantine-state.Age), true
 }
 
-// allNew reports whether no node had ever voted when the Check began.
+// allNew reports whether no node had ever voted when the Check began, and none has received a lock by repair or copy.
 func (s restartStates) allNew() bool {
 	return !slices.ContainsFunc(s.nodes, func(state *node.RestartState) bool {
-		return state == nil || !state.Record.IsNew() || state.Age < s.took
+		return state == nil || !state.Record.IsNew() || state.Age < s.took || state.Longest > 0 || state.Indexed > 0
 	})
 }
 

@@ -108,7 +108,7 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 		retries.markResponsive()
 	}
 	rel.unanswered = v.Delivery != node.Replied
-	final := settled || isClosed(e.draining) // a closing client may never get the acknowledgment
+	final := settled || v.Delivery == node.InDoubt && isClosed(e.draining) // the acknowledgment may come too late
 	if final && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
 		rel.releaseCopies()
 	}

@@ -25,7 +25,9 @@ local id, start, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
 local age = id and quarantineAge(guard, start, micros, clientMicros) or 0
 local ends, longest = parseHorizon(redis.call('GET', guard.horizon), now)
 if id and record == expected then
-  -- age may come from the client's clock. From here on only the master's counts, so SINCE has to match it.
+  -- age may come from the client's clock. From here on only the master's counts, so SINCE has to match it. The cap
+  -- limits how much a clock that is set back can prolong the quarantine.
+  age = math.min(age, 2 * MAX_ROUND_SPAN)
   length = age + endsIn
   record = endsIn == '0' and id or string.format('%s told %.0f %.0f', id, micros - age * 1000, length)
   resolveQuarantine(guard, record)

@@ -172,10 +172,11 @@ func TestMinHold_AppliesHoweverLeaseEnds(t *testing.T) {
 // No lease was returned, so no job has run.
 func TestMinHold_SkippedWhenCloseAbortsAcquire(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		for _, n := range cl.Nodes {
-			n.Delay(locktest.NodeTimeout / 2)
-		}
 		c := cl.Client()
+		c.Links[2].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
+			time.Sleep(ms) // blocks the caller, so that the client closes after a majority has granted
+			return locktest.Fault{}
+		}))
 		got := make(chan error, 1)
 		go func() {
 			_, err := c.Mutex("job", redlock.WithMinHold(5*time.Second)).TryAcquire(context.Background())

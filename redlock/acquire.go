@@ -39,10 +39,11 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 	}
 	for attempt := 1; w.TakeTurn(waitCtx); attempt++ {
 		lease, res, err := ls.attempt(waitCtx, &c, w)
+		if lease != nil || err != nil {
+			return lease, err
+		}
 		w.Record(res)
 		switch {
-		case lease != nil || err != nil:
-			return lease, err
 		case res.Interrupted: // canceled or closed, so TakeTurn ends the loop
 		case isPermanent(res):
 			return nil, ls.attemptError(res)
@@ -102,6 +103,9 @@ func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *wait
 			return nil, res, ls.acquireError(res.Votes, ErrWouldDeadlock, ErrNotAcquired)
 		}
 		return nil, res, nil
+	}
+	if w != nil {
+		w.Record(res) // now, for callers that give up during the fence check
 	}
 	if err := ls.fenceClaim(waitCtx, claim, &res); err != nil {
 		return nil, res, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -169,4 +170,20 @@ func slowFence(d time.Duration) redlock.Option {
 			return ctx.Err()
 		}
 	}))
+}
+
+// The second caller times out in the client's local queue, before it has made an attempt.
+func TestFence_SlowCheckIsContention(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := cl.Client().Mutex("a", redlock.WithFence(fencingtest.GuardFunc(
+			func(context.Context, string, fencing.Token) error { time.Sleep(time.Second); return nil })))
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { locktest.Acquire(t, m) })
+		time.Sleep(ms)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
+		defer cancel()
+		_, err := m.Acquire(ctx)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	})
 }

@@ -11,7 +11,8 @@ const maxInflightPerLock = 32
 
 // admission bounds the operations in flight, in total and for each lock.
 type admission struct {
-	total limiter
+	total      limiter
+	newCallers limiter // bounds those that wait for total, so that they delay queued waiters only briefly (I8)
 
 	mu    sync.Mutex
 	locks map[lockClass]*lockShare
@@ -33,7 +34,7 @@ type lockShare struct {
 }
 
 func newAdmission(closed <-chan struct{}) *admission {
-	return &admission{total: newLimiter(closed), locks: map[lockClass]*lockShare{}}
+	return &admission{total: newLimiter(closed), newCallers: newLimiter(closed), locks: map[lockClass]*lockShare{}}
 }
 
 // enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx is done or the
@@ -47,12 +48,22 @@ func (a *admission) enter(ctx context.Context, req *Request) (share *lockShare, 
 		a.release(share)
 		return nil, false
 	}
-	if !a.total.enter(ctx) {
+	if !a.enterTotal(ctx, share.class) {
 		share.leave()
 		a.release(share)
 		return nil, false
 	}
 	return share, true
+}
+
+func (a *admission) enterTotal(ctx context.Context, class lockClass) bool {
+	if !class.queued {
+		if !a.newCallers.enter(ctx) {
+			return false
+		}
+		defer a.newCallers.leave()
+	}
+	return a.total.enter(ctx)
 }
 
 func (a *admission) leave(share *lockShare) {

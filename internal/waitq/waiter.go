@@ -36,7 +36,7 @@ type Waiter struct {
 	position int       // in the wait queue, from 1; 0: unknown
 	renewed  time.Time // when the last attempt or heartbeat was sent
 
-	outages, splits int // consecutive attempts without a quorum, and with a split vote
+	outages, splits int // consecutive attempts without a quorum in time, and with a split vote
 	wasWoken        bool
 	scattered       bool // the last attempt found no slot of a semaphore with a majority
 }
@@ -79,7 +79,7 @@ func (w *Waiter) Acquired() { w.enqueued = false }
 
 // Refused records that an attempt has failed. It returns the position in the wait queue, from 1, or 0 if it is unknown.
 func (w *Waiter) Refused(res quorum.Result) (position int) {
-	w.outages, w.splits = Streak(w.outages, res.Unreachable()), Streak(w.splits, res.Split())
+	w.outages, w.splits = Streak(w.outages, res.Unreachable() || res.Late), Streak(w.splits, res.Split())
 	w.scattered = res.Scattered
 	w.register()
 	w.updateTicket(res.Votes)

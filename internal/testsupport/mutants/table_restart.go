@@ -38,7 +38,7 @@ var restartMutants = []mutant{
 	{"quarantine: a master with a long lock counts as new", quorum + "quarantine_length.go",
 		" || state.Indexed > 0", "",
 		test(redlock, "TestQuarantine_RepairedMasterIsNotNew")},
-	{"quarantine: a clock that is set back prolongs it", lua + "node/check.lua",
+	{"quarantine: a clock that is set back revives it", lua + "node/check.lua",
 		"math.min(age, 2 * MAX_ROUND_SPAN)", "age",
 		test(redlock, "TestQuarantine_NotProlongedByMasterClock")},
 	{"quarantine: it starts at detection, not at the restart", lua + "quarantine.lua",

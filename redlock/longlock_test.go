@@ -329,7 +329,10 @@ func TestLongLock_UnacknowledgedReleaseRemovesCopies(t *testing.T) {
 		locktest.Release(t, l)
 		cl.RollingRestart(1)
 		c.Links[0].Inject(locktest.DropReply)
-		locktest.WantErr(t, c.Close(), nil)
+		locktest.WantErr(t, c.Shutdown(t.Context()), nil)
+		if sent := len(c.Links[1].Sent(node.Release)); sent != 2 {
+			t.Errorf("%d releases, want one and its repetition", sent)
+		}
 		cl.RollingRestart(2)
 		locktest.WantTry(t, cl.Client().Mutex("a"), nil)
 	})

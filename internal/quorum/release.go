@@ -84,7 +84,7 @@ type nodeRelease struct {
 	claim      *Claim
 	node       int
 	round      *round    // counts the first reply; nil for retries
-	began      time.Time // zero if it only removes a copy
+	began      time.Time // zero if it is a repetition, or has been repeated
 	holdUntil  time.Time // the end of the minimum hold
 	expiresAt  time.Time // when the claim expires on the node
 	unanswered bool      // the last try got no reply
@@ -126,6 +126,7 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 // releaseCopies repeats the release on all other nodes. While it was delayed, one of them may have restarted and copied
 // the long lock from this node.
 func (rel *nodeRelease) releaseCopies() {
+	rel.began = time.Time{}
 	for i := range rel.claim.states {
 		if i != rel.node {
 			rel.claim.engine.addInflight(1)

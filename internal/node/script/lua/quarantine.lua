@@ -66,7 +66,8 @@ local function updateRecord(guard, policy, micros, clientMicros, restart)
     redis.call('SET', guard.detectedAt, string.format('%.0f', clientMicros - age))
     redis.call('SET', guard.horizon, '0', 'NX')
   elseif policy ~= '' and record ~= '' then
-    redis.call('SET', guard.horizon, string.format('%.0f', micros / 1000 + string.match(policy, '%d+')), 'NX')
+    local length = string.match(policy, '%d+')
+    redis.call('SET', guard.horizon, string.format('%.0f.%s', micros / 1000 + length, length), 'NX')
   end
   return record
 end

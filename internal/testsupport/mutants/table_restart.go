@@ -48,7 +48,7 @@ var restartMutants = []mutant{
 		"math.max(0, uptime - 1) * 1000000", "0",
 		test(redlock, "TestQuarantine_SkippedLongAfterRestart")},
 	{"quarantine: a client's clock shortens it", lua + "node/check.lua",
-		"micros - age * 1000", "start",
+		"micros - elapsed * 1000", "start",
 		schedules(1000)},
 	{"quarantine: a client's clock prolongs it", lua + "quarantine.lua",
 		"  redis.call('DEL', guard.detectedAt)\n", "",

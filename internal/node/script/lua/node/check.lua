@@ -27,9 +27,9 @@ local ends, longest = parseHorizon(redis.call('GET', guard.horizon), now)
 if id and record == expected then
   -- age may come from the client's clock. From here on only the master's counts, so SINCE has to match it. The cap
   -- limits how much a clock that is set back can prolong the quarantine.
-  age = math.min(age, 2 * MAX_ROUND_SPAN)
+  local elapsed = math.min(age, 2 * MAX_ROUND_SPAN)
   length = age + endsIn
-  record = endsIn == '0' and id or string.format('%s told %.0f %.0f', id, micros - age * 1000, length)
+  record = endsIn == '0' and id or string.format('%s told %.0f %.0f', id, micros - elapsed * 1000, elapsed + endsIn)
   resolveQuarantine(guard, record)
   if endsIn ~= '0' then -- another restart replaces the record, so the horizon must cover the lost locks too
     ends, longest = math.max(ends, now + endsIn), math.max(longest, lifetime)

@@ -465,59 +465,45 @@ func injectTransientFaults(
 	}
 }
 
-// wantServedFirst queues first and then second for a held lock, calls disturb, and releases the lock. It checks which of
-// the two gets it within a minute.
-func wantServedFirst(t *testing.T, cl *locktest.Cluster, first, second *locktest.Client, disturb func(), want string) {
-	t.Helper()
-	fair := redlock.WithFair(true)
-	held := locktest.Acquire(t, cl.Client().Mutex("a", fair))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	var waiters sync.WaitGroup
-	got := "neither"
-	for i, c := range []*locktest.Client{first, second} {
-		waiters.Go(func() {
-			if _, err := c.Mutex("a", fair).Acquire(ctx); err == nil {
-				got = []string{"first", "second"}[i]
-				cancel()
-			}
-		})
-		time.Sleep(time.Second)
-	}
-	disturb()
-	locktest.Release(t, held)
-	waiters.Wait()
-	cancel()
-	if got != want {
-		t.Errorf("%s got the lock, want %s", got, want)
-	}
-}
-
 // The other calls keep the client at its in-flight limit for longer than a ticket lasts.
 func TestFair_NewCallersDoNotDelayWaiter(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		fair := redlock.WithFair(true)
+		held := locktest.Acquire(t, cl.Client().Mutex("a", fair))
 		busy := cl.Client(redlock.WithNodeTimeout(time.Second))
 		busy.Inject(locktest.Latency(400 * ms))
 		ctx, cancel := context.WithCancel(t.Context())
-		var others sync.WaitGroup
-		wantServedFirst(t, cl, busy, cl.Client(), func() {
-			for i := range 6000 {
-				others.Go(func() { _, _ = busy.Mutex(fmt.Sprint("other", i)).TryAcquire(ctx) })
-			}
-			time.Sleep(500 * ms)
-		}, "first")
-		cancel()
-		others.Wait()
+		var callers sync.WaitGroup
+		for _, c := range []*locktest.Client{busy, cl.Client()} {
+			callers.Go(func() {
+				defer cancel()
+				if _, err := c.Mutex("a", fair).Acquire(ctx); err == nil && c != busy {
+					t.Error("the second waiter got the lock first")
+				}
+			})
+			time.Sleep(time.Second)
+		}
+		for i := range 6000 {
+			callers.Go(func() { _, _ = busy.Mutex(fmt.Sprint("other", i)).TryAcquire(ctx) })
+		}
+		time.Sleep(500 * ms)
+		locktest.Release(t, held)
+		callers.Wait()
 	})
 }
 
-// Every attempt of the first waiter is granted, but too late for its TTL.
-func TestFair_SlowWaiterIsSkipped(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		slow := cl.ClientWithClock(locktest.SkewedClock(time.Hour), // so that each attempt needs a raise
-			redlock.WithNodeTimeout(170*ms), redlock.WithTTL(300*ms))
-		for i, link := range slow.Links {
-			link.Inject(locktest.Latency(148*ms + time.Duration(i)*ms/2))
+// Every attempt of the first waiters is granted, but too late for its TTL.
+func TestFair_SlowWaitersAreSkipped(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		for _, waiters := range []int{1, 5} {
+			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				slow := cl.ClientWithClock(locktest.SkewedClock(time.Hour), // so that each attempt needs a raise
+					redlock.WithNodeTimeout(170*ms), redlock.WithTTL(300*ms))
+				for i, link := range slow.Links {
+					link.Inject(locktest.Latency(148*ms + time.Duration(i)*ms/2))
+				}
+				wantAcquiresBehind(t, cl, locktest.ExclusiveKinds[kind], slow, waiters, func() {})
+			})
 		}
-		wantServedFirst(t, cl, slow, cl.Client(), func() {}, "second")
-	})
+	}
 }

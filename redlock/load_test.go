@@ -236,3 +236,29 @@ func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
 		})
 	}
 }
+
+// The waiters' polls keep the client at its in-flight limit. With half of it, the new callers need 12 round trips.
+func TestLoad_WaitersDoNotStarveNewCallers(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		const callers, roundTrip = 3000, 200 * ms
+		owner, busy := cl.Client(), cl.Client(redlock.WithNodeTimeout(time.Second))
+		busy.Inject(locktest.Latency(roundTrip))
+		ctx, cancel := context.WithCancel(t.Context())
+		var waiters, tries sync.WaitGroup
+		for i := range callers {
+			locktest.Acquire(t, owner.Mutex(fmt.Sprint("held", i), redlock.WithTTL(time.Minute)))
+			waiters.Go(func() { _, _ = busy.Mutex(fmt.Sprint("held", i)).Acquire(ctx) })
+		}
+		time.Sleep(1500 * ms)
+		began := time.Now()
+		for i := range callers {
+			tries.Go(func() { _, _ = busy.Mutex(fmt.Sprint("free", i)).TryAcquire(ctx) })
+		}
+		tries.Wait()
+		if took := time.Since(began); took > 16*roundTrip {
+			t.Errorf("the new callers took %v", took)
+		}
+		cancel()
+		waiters.Wait()
+	})
+}

@@ -189,6 +189,27 @@ func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
 	})
 }
 
+// Overlapping callers keep the queue alive, and with it the result of an attempt from before the outage.
+func TestLocalQueue_TimeoutIgnoresOutdatedResult(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Hold(t, cl)
+		m := cl.Client().Mutex("a", redlock.WithWait(80*ms))
+		var callers sync.WaitGroup
+		for i := range 10 {
+			callers.Go(func() {
+				if _, err := m.Acquire(t.Context()); i > 5 {
+					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+				}
+			})
+			time.Sleep(30 * ms)
+			for _, n := range cl.Nodes {
+				n.Freeze()
+			}
+		}
+		callers.Wait()
+	})
+}
+
 // I7: the first caller holds the lock. The second times out after an attempt, the third without one.
 func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -188,6 +188,100 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	}
 }
 
+// wantAcquiresBehind queues many callers of a faulty client for a held lock, and then one healthy caller. It calls
+// disturb, releases the lock, and checks that the healthy caller gets it in time.
+func wantAcquiresBehind(
+	t *testing.T, cl *locktest.Cluster, newLock locktest.Factory, faulty *locktest.Client, callers int, disturb func(),
+) {
+	t.Helper()
+	held := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	for range callers {
+		wg.Go(func() { _, _ = newLock(faulty.Client).Acquire(ctx) })
+	}
+	time.Sleep(2 * time.Second)
+	healthy := cl.Client()
+	healthy.Inject(locktest.Latency(ms))
+	wg.Go(func() {
+		defer cancel()
+		_, err := newLock(healthy.Client, redlock.WithWait(15*time.Second)).Acquire(ctx)
+		locktest.WantErr(t, err, nil)
+	})
+	time.Sleep(time.Second)
+	disturb()
+	locktest.Release(t, held)
+	wg.Wait()
+}
+
+// The callers of one client reach only a minority, which they occupy in turn. Another client's quorum needs it.
+func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
+	t.Parallel()
+	for name, newLock := range locktest.ExclusiveKinds {
+		for _, n := range locktest.Cases(3, 5) {
+			cutOff := func(cl *locktest.Cluster, c *locktest.Client) {
+				for _, master := range cl.Nodes[:n/2] {
+					master.Stop()
+				}
+				c.Inject(locktest.Latency(ms))
+				c.Links[n-1].Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: time.Minute} })
+			}
+			t.Run(fmt.Sprint(name, "/", n, "/queued first"), func(t *testing.T) {
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					c := cl.Client(redlock.WithNodeTimeout(500 * ms))
+					wantAcquiresBehind(t, cl, newLock, c, 100, func() { cutOff(cl, c) })
+					time.Sleep(2 * time.Minute) // until the queued calls have ended
+				})
+			})
+			t.Run(fmt.Sprint(name, "/", n, "/tries"), func(t *testing.T) {
+				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					c, healthy := cl.Client(redlock.WithNodeTimeout(500*ms)), cl.Client()
+					cutOff(cl, c)
+					healthy.Inject(locktest.Latency(2 * ms))
+					ctx, cancel := context.WithCancel(t.Context())
+					go func() {
+						for ctx.Err() == nil {
+							_, _ = newLock(c.Client).TryAcquire(ctx)
+						}
+					}()
+					time.Sleep(time.Second)
+					_, err := newLock(healthy.Client, redlock.WithWait(5*time.Second)).Acquire(ctx)
+					locktest.WantErr(t, err, nil)
+					cancel()
+					time.Sleep(2 * time.Minute)
+				})
+			})
+		}
+	}
+}
+
+// A waiter retries without its number after an outage, and must get its position back before the release.
+func TestPartition_WaiterRegainsPosition(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			newLock := locktest.ExclusiveKinds[kind]
+			held := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+			first, checker := cl.Client(), locktest.NewChecker(t, 0)
+			var waiters sync.WaitGroup
+			for i, c := range []*locktest.Client{first, cl.Client()} {
+				waiters.Go(func() { checker.Use(t.Context(), newLock(c.Client), i, 0, ms) })
+				time.Sleep(100 * ms)
+			}
+			first.Inject(locktest.Disconnect)
+			time.Sleep(2 * time.Second)
+			attempts := len(first.Sent(node.Acquire))
+			first.Inject(nil)
+			for len(first.Sent(node.Acquire)) == attempts {
+				time.Sleep(10 * ms)
+			}
+			time.Sleep(ms)
+			locktest.Release(t, held)
+			waiters.Wait()
+			checker.WantOrder(2)
+		})
+	}
+}
+
 // Each client is cut off from a different node, so any two share only one. Order and throughput must hold.
 func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 	t.Parallel()

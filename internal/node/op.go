@@ -144,7 +144,7 @@ type Op struct {
 	// Page is the previous page for ListLong, and the page to store for CopyLong. Both start with an empty one.
 	Page *Page
 
-	// Rollback marks the Release of a failed attempt. For a mutex, it wakes only waiters that it may have blocked.
+	// Rollback marks the Release of a refused attempt. For a mutex, it wakes only waiters that it may have blocked.
 	Rollback bool
 
 	// Cache, if set, lets the nodes share the arguments that they build. They do not depend on Guard or Long;

@@ -47,6 +47,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		res = e.withValidity(res, req.TTL, start)
 	}
 	if !res.Won() {
+		c.noQuorum = res.Unreachable()
 		c.rollBack()
 		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
 		return nil, res

@@ -11,8 +11,10 @@ const maxInflightPerLock = 32
 
 // admission bounds the operations in flight, in total and for each lock.
 type admission struct {
-	total      limiter
-	newCallers limiter // bounds those that wait for total, so that they delay queued waiters only briefly (I8)
+	total limiter
+	// These bound how many of each class wait for total, so that the classes share it evenly. Otherwise a waiter's
+	// ticket could expire behind new callers (I8).
+	newCallers, queued limiter
 
 	mu    sync.Mutex
 	locks map[lockClass]*lockShare
@@ -34,7 +36,10 @@ type lockShare struct {
 }
 
 func newAdmission(closed <-chan struct{}) *admission {
-	return &admission{total: newLimiter(closed), newCallers: newLimiter(closed), locks: map[lockClass]*lockShare{}}
+	return &admission{
+		total: newLimiter(closed), newCallers: newLimiter(closed), queued: newLimiter(closed),
+		locks: map[lockClass]*lockShare{},
+	}
 }
 
 // enter waits until req may be sent. If ok is true, pass share to leave afterwards. It is false if ctx is done or the
@@ -57,12 +62,14 @@ func (a *admission) enter(ctx context.Context, req *Request) (share *lockShare, 
 }
 
 func (a *admission) enterTotal(ctx context.Context, class lockClass) bool {
-	if !class.queued {
-		if !a.newCallers.enter(ctx) {
-			return false
-		}
-		defer a.newCallers.leave()
+	waiting := a.newCallers
+	if class.queued {
+		waiting = a.queued
 	}
+	if !waiting.enter(ctx) {
+		return false
+	}
+	defer waiting.leave()
 	return a.total.enter(ctx)
 }
 

@@ -37,6 +37,7 @@ type Claim struct {
 	longestTTL time.Duration // the longest TTL that was sent to a node
 	lastRound  int           // the number of the latest round that can give validity
 	foreign    bool          // created by another client, which may have indexed it as a long lock
+	noQuorum   bool          // the attempt failed because too few nodes voted
 
 	mu         sync.Mutex  // synchronizes with late replies; acquired before round.mu and Engine.mu
 	states     []nodeState // by node

@@ -74,7 +74,9 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 // baseReleaseOp returns the release for nodes on which no call is in doubt.
 func (c *Claim) baseReleaseOp(minHold time.Duration) *node.Op {
 	op := c.newOp(node.Release, 0)
-	op.MinHold, op.Rollback = minHold, !c.held
+	// Without a quorum the attempt was in no split vote. A release reserves the lock for the next waiter, which this
+	// client's next attempt could otherwise keep from its quorum (I9).
+	op.MinHold, op.Rollback = minHold, !c.held && !c.noQuorum
 	op.Long = op.Long || minHold > 0 && op.Guard.IsLong(c.req.MinHold)
 	return op
 }

@@ -34,6 +34,9 @@ type localQueue struct {
 	last    quorum.Result // the last result that was not interrupted, if there is one
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
+
+	interrupted   quorum.Result // the first interrupted result after last
+	interruptedAt time.Time     // zero if there is none
 }
 
 func newLocalQueue(key localKey) *localQueue {
@@ -98,7 +101,9 @@ func (w *Waiter) Record(res quorum.Result) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !res.Interrupted || q.last.Interrupted {
-		q.last = res
+		q.last, q.interruptedAt = res, time.Time{}
+	} else if q.interruptedAt.IsZero() {
+		q.interrupted, q.interruptedAt = res, time.Now()
 	}
 	if !res.Unreachable() && !res.Late && !res.Split() {
 		q.taken, q.takenAt = res, time.Now()
@@ -111,8 +116,12 @@ func (w *Waiter) Last(since time.Time) quorum.Result {
 	q := w.local
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.last.Split() && !q.takenAt.Before(since) {
+	switch {
+	case !q.interruptedAt.IsZero() && q.interruptedAt.Before(since): // no attempt was decided during the whole wait
+		return q.interrupted
+	case q.last.Split() && !q.takenAt.Before(since):
 		return q.taken
+	default:
+		return q.last
 	}
-	return q.last
 }

@@ -67,6 +67,12 @@ func (w *Waiter) updateTicket(votes []node.Vote) {
 	}
 }
 
+// forgetNumber makes the waiter rejoin at the end of the queue once it has dequeued.
+func (w *Waiter) forgetNumber() {
+	w.ticket.Number, w.ticket.Settled = 0, false
+	clear(w.numbered)
+}
+
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *Waiter) dequeue() {
 	w.leaveBacklog() // first, so that no renewal restores the ticket

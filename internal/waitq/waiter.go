@@ -57,8 +57,9 @@ func (w *Waiter) Prepare(req *quorum.Request) {
 	w.renewed, w.enqueued = time.Now(), true
 	ticket := w.ticket
 	w.ticket.New = false
-	if w.isUnsettled() {
-		ticket.Number = 0
+	if w.isUnsettled() || w.ticket.Fair && w.outages > 0 { // its old position would block waiters that have a quorum
+		ticket.Number, ticket.Settled = 0, false
+		w.renewed = time.Time{} // if it is refused, a heartbeat restores that position at once
 	}
 	req.Ticket, req.Ranked = &ticket, ticket.Settled && !w.scattered
 	if e, backlogs := w.entry, &w.manager.backlogs; e != nil {
@@ -83,6 +84,9 @@ func (w *Waiter) Refused(res quorum.Result) (position int) {
 	w.scattered = res.Scattered
 	w.register()
 	w.updateTicket(res.Votes)
+	if res.Late { // several such waiters could otherwise keep the head of the queue among them
+		w.forgetNumber()
+	}
 	if res.Scattered && w.position == 0 { // masters that granted a slot report no position
 		return 1
 	}

@@ -255,6 +255,31 @@ func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
 	}
 }
 
+// The winning acquire reaches the last master late, which refuses it and stores its ticket. Another master then fails.
+func TestPartition_ReleaseRemovesLateTicket(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			newLock := locktest.ExclusiveKinds[kind]
+			previous, c := cl.Client(), cl.Client()
+			previous.Links[2].Inject(locktest.Only(node.Release, locktest.Latency(500*ms)))
+			locktest.Release(t, locktest.Acquire(t, newLock(previous.Client)))
+			c.Links[2].Inject(func(op *node.Op) locktest.Fault {
+				if op.Kind == node.Acquire {
+					return locktest.DropReply(op)
+				}
+				return locktest.Disconnect(op)
+			})
+			l := locktest.Acquire(t, newLock(c.Client))
+			time.Sleep(time.Second)
+			c.Links[2].Inject(nil)
+			locktest.Release(t, l)
+			time.Sleep(ms)
+			cl.Nodes[0].Stop()
+			locktest.WantTry(t, newLock(previous.Client), nil)
+		})
+	}
+}
+
 // A waiter retries without its number after an outage, and must get its position back before the release.
 func TestPartition_WaiterRegainsPosition(t *testing.T) {
 	for _, kind := range locktest.FairKinds {

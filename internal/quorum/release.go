@@ -114,6 +114,9 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	if final && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
 		rel.releaseCopies()
 	}
+	if settled && c.Op.TombstoneTTL > 0 {
+		rel.removeTicket()
+	}
 	switch {
 	case settled, rel.lastTry && v.Verdict == node.Unknown, e.isClosed():
 		e.EndOp()
@@ -122,6 +125,13 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	case !retries.add(rel):
 		rel.lastTry = true
 		time.AfterFunc(releaseRetryInterval, rel.resend)
+	}
+}
+
+// removeTicket removes the ticket of a held claim again. An acquire in doubt may have stored it after the first dequeue.
+func (rel *nodeRelease) removeTicket() {
+	if c := rel.claim; c.held && c.req.Ticket != nil {
+		c.engine.sendDequeue(rel.node, c.newOp(node.Dequeue, 0), c.req.Ticket)
 	}
 }
 

@@ -473,6 +473,7 @@ func TestFair_NewCallersDoNotDelayWaiter(t *testing.T) {
 		busy := cl.Client(redlock.WithNodeTimeout(time.Second))
 		busy.Inject(locktest.Latency(400 * ms))
 		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
 		var callers sync.WaitGroup
 		for _, c := range []*locktest.Client{busy, cl.Client()} {
 			callers.Go(func() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -261,4 +262,55 @@ func TestLoad_WaitersDoNotStarveNewCallers(t *testing.T) {
 		cancel()
 		waiters.Wait()
 	})
+}
+
+// overload starts a caller with a deadline every 10 ms for three seconds, which is faster than round trips of 20 ms can
+// serve them. The lock is held for the first second. It returns how many calls got the lock.
+func overload(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory, clients ...*locktest.Client) int {
+	t.Helper()
+	held := locktest.Acquire(t, newLock(cl.Client().Client))
+	for _, c := range clients {
+		c.Inject(locktest.Latency(20 * ms))
+	}
+	var callers sync.WaitGroup
+	var won atomic.Int32
+	for i := range 300 {
+		if i == 100 {
+			locktest.Release(t, held)
+		}
+		callers.Go(func() {
+			l, err := newLock(clients[i%len(clients)].Client, redlock.WithWait(500*ms)).Acquire(t.Context())
+			if err != nil {
+				locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				return
+			}
+			won.Add(1)
+			locktest.Release(t, l)
+		})
+		time.Sleep(10 * ms)
+	}
+	callers.Wait()
+	return int(won.Load())
+}
+
+// The caller whose turn it is has waited longest, and has too little time left for an attempt.
+func TestLoad_DeadlinesDoNotStallQueue(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		if won := overload(t, cl, locktest.ExclusiveKinds["mutex"], cl.Client()); won < 30 {
+			t.Errorf("%d callers got the lock in 2.5 s", won)
+		}
+	})
+}
+
+// A dequeue wakes the next waiter. If that one has left too, its client must not answer every wake-up with a dequeue.
+func TestLoad_DequeuesDoNotMultiply(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			overload(t, cl, locktest.ExclusiveKinds[kind], c)
+			if sent := len(c.Links[0].Sent(node.Dequeue)); sent > 3*300 {
+				t.Errorf("%s: %d dequeues for 300 callers", kind, sent)
+			}
+		})
+	}
 }

@@ -46,10 +46,11 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 	if res.Won() {
 		res = e.withValidity(res, req.TTL, start)
 	}
+	res.RoundTrip = roundTrip
 	if !res.Won() {
 		c.noQuorum = res.Unreachable()
 		c.rollBack()
-		res.RoundTrip, res.Younger = roundTrip, c.isYounger(res.Votes)
+		res.Younger = c.isYounger(res.Votes)
 		return nil, res
 	}
 	c.markHeld()

@@ -16,7 +16,7 @@ type Result struct {
 	Late        bool          // a majority granted, but too slowly to leave a valid lease
 	Scattered   bool          // no granted slot won a majority, but the semaphore may not be full
 	Younger     bool          // failed acquire: an older attempt held some of the nodes
-	RoundTrip   time.Duration // failed acquire: how long the votes of its first round took
+	RoundTrip   time.Duration // acquire: how long the votes of its first round took
 	Start       drift.Instant // successful acquire or extension: the time just before its first message
 	Validity    time.Duration // of the lease, measured from Start
 	Remaining   time.Duration // the validity left when the result was returned

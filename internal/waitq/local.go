@@ -70,22 +70,40 @@ func (l *localQueues) leave(q *localQueue) {
 }
 
 // TakeTurn blocks until the waiter may make an attempt. It returns false if ctx is done or the client is closed.
+//
+// A caller near its deadline lets the others go first. Otherwise, under overload, every turn would go to a caller that
+// cannot finish its attempt, and none would get the lock (I9).
 func (w *Waiter) TakeTurn(ctx context.Context) bool {
-	closed := w.manager.config.Closed
 	if !w.hasTurn {
-		select {
-		case w.local.turn <- struct{}{}:
-			w.hasTurn = true
-		case <-ctx.Done():
-		case <-closed:
+		w.awaitTurn(ctx)
+		if deadline, ok := ctx.Deadline(); ok && w.hasTurn && time.Until(deadline) < w.timeToAcquire() {
+			w.passTurn()
+			w.awaitTurn(ctx)
 		}
 	}
 	select {
-	case <-closed:
+	case <-w.manager.config.Closed:
 		return false
 	default:
 		return ctx.Err() == nil
 	}
+}
+
+func (w *Waiter) awaitTurn(ctx context.Context) {
+	select {
+	case w.local.turn <- struct{}{}:
+		w.hasTurn = true
+	case <-ctx.Done():
+	case <-w.manager.config.Closed:
+	}
+}
+
+// timeToAcquire estimates how long a wake-up and an attempt of several rounds take. It is 0 before the first attempt.
+func (w *Waiter) timeToAcquire() time.Duration {
+	q := w.local
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return 4 * q.last.RoundTrip
 }
 
 func (w *Waiter) passTurn() {

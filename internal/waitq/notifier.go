@@ -19,12 +19,18 @@ type notifier struct {
 	config  Config
 	channel string
 
-	mu            sync.Mutex                // acquired before wakeup.mu
-	waiters       map[string]*wakeup        // by waiter id
-	departed      map[string]quorum.Request // waiters whose tickets may not have expired yet, by id
-	subscriptions []*subscription           // by master; nil while idle
-	idle          *time.Timer               // runs while there are subscriptions but no waiters
+	mu            sync.Mutex           // acquired before wakeup.mu
+	waiters       map[string]*wakeup   // by waiter id
+	departed      map[string]departure // waiters whose tickets may not have expired yet, by id
+	subscriptions []*subscription      // by master; nil while idle
+	idle          *time.Timer          // runs while there are subscriptions but no waiters
 	closed        bool
+}
+
+// departure is a waiter that has left.
+type departure struct {
+	req      quorum.Request
+	repeated []bool // by master: its dequeue was sent again
 }
 
 type subscription struct {
@@ -37,7 +43,7 @@ func newNotifier(config Config) *notifier {
 	if config.Prefix != "" {
 		channel = config.Prefix + ":" + channel
 	}
-	return &notifier{config: config, channel: channel, waiters: map[string]*wakeup{}, departed: map[string]quorum.Request{}}
+	return &notifier{config: config, channel: channel, waiters: map[string]*wakeup{}, departed: map[string]departure{}}
 }
 
 // isSubscribed reports whether there are subscriptions, active or not.
@@ -93,15 +99,16 @@ func (n *notifier) subscribe() {
 	}
 }
 
-// onMessage delivers a wake-up. If the waiter has left, the master still has its ticket, and removing it wakes the
-// next.
+// onMessage delivers a wake-up. If the waiter has left, the master may still have its ticket, and removing it wakes the
+// next. That is done only once, because the next may have left too, and the dequeues would multiply.
 func (n *notifier) onMessage(master int, id string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if w := n.waiters[id]; w != nil {
 		w.onMessage(master)
-	} else if req, known := n.departed[id]; known {
-		n.config.Engine.DequeueAt(master, req)
+	} else if d, known := n.departed[id]; known && !d.repeated[master] {
+		d.repeated[master] = true
+		n.config.Engine.DequeueAt(master, d.req)
 	}
 }
 
@@ -124,7 +131,7 @@ func (n *notifier) remove(req quorum.Request) {
 	id := req.Ticket.Waiter
 	delete(n.waiters, id)
 	if !n.closed {
-		n.departed[id] = req
+		n.departed[id] = departure{req, make([]bool, len(n.config.Engine.Nodes()))}
 		time.AfterFunc(node.TicketTTL, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -128,6 +128,21 @@ type placement struct {
 	holder string
 }
 
+// majorityMiscounts reports whether a majority of the masters are each cut off from a holder or earlier waiter of the
+// semaphore, whose permit or ticket they may lack: the last exception of I8. The caller holds mu.
+func (h *History) majorityMiscounts(a *acquisition) bool {
+	count := 0
+	for master := range h.plan.nodesOf(a.client) {
+		if slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
+			return o != a && o.called < a.called && o.lock.sharesKeys(a.lock) && (o.isHeld() || o.isWaiting()) &&
+				h.plan.faultEnd(o.called, o.client, master, Cut) > a.called
+		}) {
+			count++
+		}
+	}
+	return count >= h.plan.quorumOf(a.client)
+}
+
 // isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed
 // a master: the assumption "Releases arrive". The caller holds mu.
 func (h *History) isStaleCopy(master int, v node.Vote) bool {

@@ -50,7 +50,7 @@ func (h *History) checkOrder(a *acquisition) {
 			}
 		}
 	}
-	if a.lock.Kind == node.Semaphore && ahead > 0 && taken+ahead > a.lock.Permits {
+	if a.lock.Kind == node.Semaphore && ahead > 0 && taken+ahead > a.lock.Permits && !h.majorityMiscounts(a) {
 		h.violatef("I8: %v has one of %v, %d have one, and %d wait since before", a, a.lock, taken, ahead)
 	}
 }

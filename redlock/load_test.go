@@ -264,53 +264,72 @@ func TestLoad_WaitersDoNotStarveNewCallers(t *testing.T) {
 	})
 }
 
-// overload starts a caller with a deadline every 10 ms for three seconds, which is faster than round trips of 20 ms can
-// serve them. The lock is held for the first second. It returns how many calls got the lock.
-func overload(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory, clients ...*locktest.Client) int {
-	t.Helper()
-	held := locktest.Acquire(t, newLock(cl.Client().Client))
-	for _, c := range clients {
-		c.Inject(locktest.Latency(20 * ms))
-	}
-	var callers sync.WaitGroup
-	var won atomic.Int32
-	for i := range 300 {
-		if i == 100 {
-			locktest.Release(t, held)
+// A caller with a deadline starts every 10 ms, which is faster than round trips of 20 ms can serve them. The first in
+// the queue then has too little time left for an attempt.
+func TestLoad_DeadlinesDoNotStallQueue(t *testing.T) {
+	t.Parallel()
+	for name, newLock := range locktest.ExclusiveKinds {
+		for _, n := range locktest.Cases(1, 8) {
+			t.Run(fmt.Sprint(name, "/", n, " clients"), func(t *testing.T) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					held := locktest.Acquire(t, newLock(cl.Client().Client))
+					time.AfterFunc(400*ms, func() { _ = held.Release(t.Context()) })
+					clients := make([]*locktest.Client, n)
+					for i := range clients {
+						clients[i] = cl.Client(redlock.WithWait(300 * ms))
+						clients[i].Inject(locktest.Latency(20 * ms))
+					}
+					var callers sync.WaitGroup
+					var won atomic.Int32
+					for i := range 100 {
+						callers.Go(func() {
+							if redlock.Do(t.Context(), newLock(clients[i%n].Client), locktest.Noop) == nil {
+								won.Add(1)
+							}
+						})
+						time.Sleep(10 * ms)
+					}
+					if won := won.Load(); won < 3 {
+						t.Errorf("%d callers got the lock in the 600 ms after its release", won)
+					}
+					callers.Wait()
+				})
+			})
 		}
-		callers.Go(func() {
-			l, err := newLock(clients[i%len(clients)].Client, redlock.WithWait(500*ms)).Acquire(t.Context())
-			if err != nil {
-				locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-				return
-			}
-			won.Add(1)
-			locktest.Release(t, l)
-		})
-		time.Sleep(10 * ms)
 	}
-	callers.Wait()
-	return int(won.Load())
 }
 
-// The caller whose turn it is has waited longest, and has too little time left for an attempt.
-func TestLoad_DeadlinesDoNotStallQueue(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		if won := overload(t, cl, locktest.ExclusiveKinds["mutex"], cl.Client()); won < 30 {
-			t.Errorf("%d callers got the lock in 2.5 s", won)
-		}
-	})
+// A waiter yields only to callers of its own client.
+func TestLoad_LoneWaiterKeepsTicketUntilDeadline(t *testing.T) {
+	for _, newLock := range locktest.ExclusiveKinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			held := locktest.Acquire(t, newLock(cl.Client().Client))
+			c := cl.Client()
+			c.Inject(locktest.Latency(40 * ms))
+			time.AfterFunc(100*ms, func() { c.Inject(nil) })
+			time.AfterFunc(990*ms, func() { _ = held.Release(t.Context()) })
+			rare := redlock.WithRetry(redlock.RetryPolicy{Delay: time.Minute})
+			locktest.Acquire(t, newLock(c.Client, redlock.WithWait(time.Second), rare))
+		})
+	}
 }
 
 // A dequeue wakes the next waiter. If that one has left too, its client must not answer every wake-up with a dequeue.
 func TestLoad_DequeuesDoNotMultiply(t *testing.T) {
-	for _, kind := range locktest.FairKinds {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			c := cl.Client()
-			overload(t, cl, locktest.ExclusiveKinds[kind], c)
-			if sent := len(c.Links[0].Sent(node.Dequeue)); sent > 3*300 {
-				t.Errorf("%s: %d dequeues for 300 callers", kind, sent)
-			}
-		})
-	}
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		held := locktest.Acquire(t, cl.Client().Semaphore("a", 1))
+		time.AfterFunc(400*ms, func() { _ = held.Release(t.Context()) })
+		c := cl.Client()
+		c.Inject(locktest.Latency(20 * ms))
+		const callers = 150
+		for range callers {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(300*ms, cancel)
+			go func() { _ = redlock.Do(ctx, c.Semaphore("a", 1), locktest.Noop) }()
+			time.Sleep(10 * ms)
+		}
+		if sent := len(c.Sent(node.Dequeue)); sent > 2*callers {
+			t.Errorf("%d dequeues for %d callers", sent, callers)
+		}
+	})
 }

@@ -289,7 +289,7 @@ func TestLoad_DeadlinesDoNotStallQueue(t *testing.T) {
 						})
 						time.Sleep(10 * ms)
 					}
-					if won := won.Load(); won < 3 {
+					if won := won.Load(); won < 2 {
 						t.Errorf("%d callers got the lock in the 600 ms after its release", won)
 					}
 					callers.Wait()

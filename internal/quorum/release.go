@@ -128,7 +128,7 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	}
 }
 
-// removeTicket removes the ticket of a held claim again. An acquire in doubt may have stored it after the first dequeue.
+// removeTicket removes the ticket of a held claim again. An acquire in doubt may have stored it after the dequeue.
 func (rel *nodeRelease) removeTicket() {
 	if c := rel.claim; c.held && c.req.Ticket != nil {
 		c.engine.sendDequeue(rel.node, c.newOp(node.Dequeue, 0), c.req.Ticket)

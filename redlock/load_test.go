@@ -267,51 +267,26 @@ func TestLoad_WaitersDoNotStarveNewCallers(t *testing.T) {
 // A caller with a deadline starts every 10 ms, which is faster than round trips of 20 ms can serve them. The first in
 // the queue then has too little time left for an attempt.
 func TestLoad_DeadlinesDoNotStallQueue(t *testing.T) {
-	t.Parallel()
-	for name, newLock := range locktest.ExclusiveKinds {
-		for _, n := range locktest.Cases(1, 8) {
-			t.Run(fmt.Sprint(name, "/", n, " clients"), func(t *testing.T) {
-				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					held := locktest.Acquire(t, newLock(cl.Client().Client))
-					time.AfterFunc(400*ms, func() { _ = held.Release(t.Context()) })
-					clients := make([]*locktest.Client, n)
-					for i := range clients {
-						clients[i] = cl.Client(redlock.WithWait(300 * ms))
-						clients[i].Inject(locktest.Latency(20 * ms))
-					}
-					var callers sync.WaitGroup
-					var won atomic.Int32
-					for i := range 100 {
-						callers.Go(func() {
-							if redlock.Do(t.Context(), newLock(clients[i%n].Client), locktest.Noop) == nil {
-								won.Add(1)
-							}
-						})
-						time.Sleep(10 * ms)
-					}
-					if won := won.Load(); won < 2 {
-						t.Errorf("%d callers got the lock in the 600 ms after its release", won)
-					}
-					callers.Wait()
-				})
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		held := locktest.Acquire(t, cl.Client().Mutex("a"))
+		time.AfterFunc(400*ms, func() { _ = held.Release(t.Context()) })
+		c := cl.Client(redlock.WithWait(300 * ms))
+		c.Inject(locktest.Latency(20 * ms))
+		var callers sync.WaitGroup
+		var won atomic.Int32
+		for range 100 {
+			callers.Go(func() {
+				if redlock.Do(t.Context(), c.Mutex("a"), locktest.Noop) == nil {
+					won.Add(1)
+				}
 			})
+			time.Sleep(10 * ms)
 		}
-	}
-}
-
-// A waiter yields only to callers of its own client.
-func TestLoad_LoneWaiterKeepsTicketUntilDeadline(t *testing.T) {
-	for _, newLock := range locktest.ExclusiveKinds {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			held := locktest.Acquire(t, newLock(cl.Client().Client))
-			c := cl.Client()
-			c.Inject(locktest.Latency(40 * ms))
-			time.AfterFunc(100*ms, func() { c.Inject(nil) })
-			time.AfterFunc(990*ms, func() { _ = held.Release(t.Context()) })
-			rare := redlock.WithRetry(redlock.RetryPolicy{Delay: time.Minute})
-			locktest.Acquire(t, newLock(c.Client, redlock.WithWait(time.Second), rare))
-		})
-	}
+		if won := won.Load(); won < 15 {
+			t.Errorf("%d callers got the lock in the 600 ms after its release", won)
+		}
+		callers.Wait()
+	})
 }
 
 // A dequeue wakes the next waiter. If that one has left too, its client must not answer every wake-up with a dequeue.

@@ -73,13 +73,6 @@ func (s *backlogs) remove(e *backlogEntry, pollDelay time.Duration) {
 	}
 }
 
-// hasSuccessor reports whether another waiter of this client is behind e.
-func (s *backlogs) hasSuccessor(e *backlogEntry) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return e != e.backlog.entries[len(e.backlog.entries)-1]
-}
-
 // promote ends the waiter's sleep if it is parked. The caller holds backlogs.mu.
 func (e *backlogEntry) promote(delay time.Duration) {
 	if e.parked && len(e.promoted) == 0 {

@@ -43,13 +43,6 @@ func newLocalQueue(key localKey) *localQueue {
 	return &localQueue{key: key, turn: make(chan struct{}, 1), last: quorum.Result{Interrupted: true}}
 }
 
-// roundTrip returns the round trip of the last attempt, or 0.
-func (q *localQueue) roundTrip() time.Duration {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.last.RoundTrip
-}
-
 // join adds a caller, and returns its queue and the number of callers in it.
 func (l *localQueues) join(req quorum.Request, backoff Backoff) (q *localQueue, callers int) {
 	if req.Fair || backoff.Attempts > 0 {
@@ -76,19 +69,14 @@ func (l *localQueues) leave(q *localQueue) {
 	}
 }
 
-// isShared reports whether q has several callers.
-func (l *localQueues) isShared(q *localQueue) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return q.callers > 1
-}
-
 // TakeTurn blocks until the waiter may make an attempt. It returns false if ctx is done or the client is closed.
-// A caller near its deadline first yields the turn to those that wait for it.
+//
+// A caller near its deadline lets the others go first. Otherwise, under overload, every turn would go to a caller that
+// cannot finish its attempt, and none would get the lock (I9).
 func (w *Waiter) TakeTurn(ctx context.Context) bool {
 	if !w.hasTurn {
 		w.awaitTurn(ctx)
-		if left, ok := w.untilYield(ctx); ok && left < 0 {
+		if deadline, ok := ctx.Deadline(); ok && w.hasTurn && time.Until(deadline) < w.timeToAcquire() {
 			w.passTurn()
 			w.awaitTurn(ctx)
 		}
@@ -108,6 +96,14 @@ func (w *Waiter) awaitTurn(ctx context.Context) {
 	case <-ctx.Done():
 	case <-w.manager.config.Closed:
 	}
+}
+
+// timeToAcquire estimates how long a wake-up and an attempt of several rounds take. It is 0 before the first attempt.
+func (w *Waiter) timeToAcquire() time.Duration {
+	q := w.local
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return 4 * q.last.RoundTrip
 }
 
 func (w *Waiter) passTurn() {

@@ -38,7 +38,6 @@ type Waiter struct {
 
 	outages, splits int // consecutive attempts without a quorum in time, and with a split vote
 	wasWoken        bool
-	yielded         bool // see yieldTicket
 	scattered       bool // the last attempt found no slot of a semaphore with a majority
 }
 
@@ -55,7 +54,7 @@ func (w *Waiter) Prepare(req *quorum.Request) {
 		}
 	}
 	w.wakeup.reset()
-	w.renewed, w.enqueued, w.yielded = time.Now(), true, false
+	w.renewed, w.enqueued = time.Now(), true
 	ticket := w.ticket
 	w.ticket.New = false
 	if w.isUnsettled() || w.ticket.Fair && w.outages > 0 { // its old position would block waiters that have a quorum
@@ -116,8 +115,6 @@ func (w *Waiter) Wait(ctx context.Context, res quorum.Result, attempt int) {
 			retryAt = time.Now().Add(min(time.Until(retryAt), splitDelay(w.splits, res, rand)))
 		case e == woken:
 			return
-		case e == nearDeadline:
-			w.yieldTicket()
 		default:
 			if free := w.settleTicket(ctx) || w.heartbeat(ctx); free {
 				return
@@ -136,7 +133,6 @@ const (
 	timerFired event = iota
 	woken
 	pollRequested
-	nearDeadline
 	canceled // ctx is done, or the client was closed
 )
 
@@ -148,20 +144,13 @@ func (w *Waiter) sleep(ctx context.Context, retryAt time.Time) event {
 	switch {
 	case !w.enqueued:
 		timer = time.After(drift.TimerDelay(time.Until(retryAt)))
-	case w.yielded:
-		poll, timer = nil, time.After(drift.TimerDelay(time.Until(retryAt)))
 	case w.park():
 		poll, promoted = nil, w.entry.promoted
 	default:
 		timer = time.After(drift.TimerDelay(min(time.Until(retryAt), heartbeatInterval-time.Since(w.renewed))))
 	}
-	yield := w.yieldTimer(ctx)
 	for {
 		select {
-		case <-yield:
-			if w.hasSuccessor() {
-				return nearDeadline
-			}
 		case <-w.wakeup.woken:
 			w.wasWoken = true
 			return woken

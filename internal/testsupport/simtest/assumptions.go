@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/waitq"
 )
 
 // This file detects where a schedule violates an assumption of docs/guarantees.md, so that the checks can exempt the
@@ -127,16 +126,6 @@ func (h *History) recordCopies(master int, page *node.Page) {
 type placement struct {
 	master int
 	holder string
-}
-
-// mayHaveYielded reports whether a waiter is near its deadline, and has had another in its client: an exception of
-// I8. The caller holds mu.
-func (h *History) mayHaveYielded(a *acquisition) bool {
-	return a.wait > 0 && h.now() >= a.called+a.wait-waitq.MaxYieldTime &&
-		slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
-			return o != a && o.client == a.client && o.lock.sharesKeys(a.lock) && o.settled != 0 &&
-				(o.isWaiting() || max(o.granted, o.refused) >= a.called+a.wait-waitq.MaxYieldTime)
-		})
 }
 
 // majorityMiscounts reports whether a majority of the masters are each cut off from a holder or earlier waiter of the

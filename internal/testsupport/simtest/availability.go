@@ -36,7 +36,7 @@ func (h *History) checkGranted() {
 		return
 	}
 	if !slices.ContainsFunc(h.acquisitions, func(a *acquisition) bool {
-		gaveUp := a.wait > 0 || errors.Is(a.err, redlock.ErrClosed)
+		gaveUp := a.hasDeadline || errors.Is(a.err, redlock.ErrClosed)
 		return a.granted != 0 || gaveUp || !h.plan.keptQuorum(a.client, a.called, a.refused)
 	}) {
 		h.violatef("I9: all %d callers were refused a free lock; the first: %v", len(h.acquisitions), h.acquisitions[0].err)

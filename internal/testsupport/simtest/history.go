@@ -45,7 +45,7 @@ type acquisition struct {
 	client, caller      int
 	longestTTL, minHold time.Duration
 	usesDo              bool
-	wait                time.Duration // if positive, the call waits this long
+	hasDeadline         bool // the call waits, up to its own deadline
 	called              time.Duration
 	settled             time.Duration // when a majority had its final queue position
 	settledOn           []bool        // which masters have that position
@@ -178,7 +178,7 @@ func (h *History) recordCall(task *Task, client, caller int) *acquisition {
 	defer h.mu.Unlock()
 	a := &acquisition{
 		lock: task.Lock, client: client, caller: caller, longestTTL: task.longestTTL(), minHold: task.MinHold,
-		usesDo: task.Do, wait: task.Wait,
+		usesDo: task.Do, hasDeadline: task.Wait > 0,
 		called: h.now(), settledOn: make([]bool, h.plan.Nodes),
 	}
 	h.acquisitions = append(h.acquisitions, a)

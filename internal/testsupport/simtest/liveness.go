@@ -42,7 +42,6 @@ func (h *History) checkOrder(a *acquisition) {
 			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot beyond this semaphore's permits
 				taken++
 			}
-		case h.mayHaveYielded(o):
 		case o.isWaiting() && o.settled != 0 && o.settled < a.called &&
 			h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++

@@ -175,8 +175,7 @@ func slowFence(d time.Duration) redlock.Option {
 // The second caller times out in the client's local queue, before it has made an attempt.
 func TestFence_SlowCheckIsContention(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		m := cl.Client().Mutex("a", redlock.WithFence(fencingtest.GuardFunc(
-			func(context.Context, string, fencing.Token) error { time.Sleep(time.Second); return nil })))
+		m := cl.Client().Mutex("a", slowFence(time.Second))
 		var first sync.WaitGroup
 		defer first.Wait()
 		first.Go(func() { locktest.Acquire(t, m) })

@@ -301,14 +301,21 @@ func TestLongLock_SourceLosesDataWhileCopied(t *testing.T) {
 	})
 }
 
+// copyReleasedLock releases a long lock while its client is cut off from master 0, from which master 1 then copies it.
+func copyReleasedLock(t *testing.T, cl *locktest.Cluster) (*locktest.Client, *redlock.Lease) {
+	t.Helper()
+	c := cl.Client()
+	l := locktest.Acquire(t, c.Mutex("a", longTTL))
+	time.Sleep(time.Second)
+	c.Links[0].Inject(locktest.Disconnect)
+	locktest.Release(t, l)
+	cl.RollingRestart(1)
+	return c, l
+}
+
 func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		l := locktest.Acquire(t, c.Mutex("a", longTTL))
-		time.Sleep(time.Second)
-		c.Links[0].Inject(locktest.Disconnect)
-		locktest.Release(t, l)
-		cl.RollingRestart(1)
+		c, l := copyReleasedLock(t, cl)
 		c.Links[0].Inject(nil)
 		time.Sleep(time.Minute)
 		if locktest.HasLock(t, cl.Nodes[0], "a", l.Holder()) {
@@ -322,12 +329,7 @@ func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
 // The late release arrives while the client closes, and its reply is lost.
 func TestLongLock_UnacknowledgedReleaseRemovesCopies(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		l := locktest.Acquire(t, c.Mutex("a", longTTL))
-		time.Sleep(time.Second)
-		c.Links[0].Inject(locktest.Disconnect)
-		locktest.Release(t, l)
-		cl.RollingRestart(1)
+		c, _ := copyReleasedLock(t, cl)
 		c.Links[0].Inject(locktest.DropReply)
 		locktest.WantErr(t, c.Shutdown(t.Context()), nil)
 		if sent := len(c.Links[1].Sent(node.Release)); sent != 2 {

@@ -35,7 +35,7 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 		if untouched := c.states[i].dropQueued(); untouched {
 			r.presetAbsent(i)
 			if t := c.req.Ticket; c.held && t != nil && !t.New { // an unsent acquire has not removed the ticket
-				c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), t)
+				c.removeTicket(i)
 			}
 		} else {
 			targets++
@@ -74,8 +74,8 @@ func (c *Claim) sendRelease(minHold time.Duration) *round {
 // baseReleaseOp returns the release for nodes on which no call is in doubt.
 func (c *Claim) baseReleaseOp(minHold time.Duration) *node.Op {
 	op := c.newOp(node.Release, 0)
-	// Without a quorum the attempt was in no split vote. A release reserves the lock for the next waiter, which this
-	// client's next attempt could otherwise keep from its quorum (I9).
+	// An attempt without a quorum is undone like a release, which reserves the lock for the next waiter. Otherwise this
+	// client's next attempt could take the node again, and block that waiter indefinitely (I9).
 	op.MinHold, op.Rollback = minHold, !c.held && !c.noQuorum
 	op.Long = op.Long || minHold > 0 && op.Guard.IsLong(c.req.MinHold)
 	return op
@@ -114,8 +114,8 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	if final && c.Op.Long && !rel.began.IsZero() && time.Since(rel.began) > node.MaxRoundSpan {
 		rel.releaseCopies()
 	}
-	if settled && c.Op.TombstoneTTL > 0 {
-		rel.removeTicket()
+	if settled && c.Op.TombstoneTTL > 0 && rel.claim.held { // an acquire in doubt may have stored the ticket again
+		rel.claim.removeTicket(rel.node)
 	}
 	switch {
 	case settled, rel.lastTry && v.Verdict == node.Unknown, e.isClosed():
@@ -125,13 +125,6 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	case !retries.add(rel):
 		rel.lastTry = true
 		time.AfterFunc(releaseRetryInterval, rel.resend)
-	}
-}
-
-// removeTicket removes the ticket of a held claim again. An acquire in doubt may have stored it after the dequeue.
-func (rel *nodeRelease) removeTicket() {
-	if c := rel.claim; c.held && c.req.Ticket != nil {
-		c.engine.sendDequeue(rel.node, c.newOp(node.Dequeue, 0), c.req.Ticket)
 	}
 }
 

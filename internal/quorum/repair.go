@@ -45,9 +45,7 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
 		slotRepair{c, slotRepairRetries}.send(i)
 	}
-	if c.req.Ticket != nil {
-		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
-	}
+	c.removeTicket(i)
 }
 
 // slotRepairRetries is how often a refused slotRepair is repeated: after 1/64, 1/16, 1/4 and one whole node timeout.

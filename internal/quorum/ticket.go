@@ -55,6 +55,13 @@ func (e *Engine) DequeueAt(i int, req Request) {
 	e.sendDequeue(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
 }
 
+// removeTicket removes the claim's ticket, if it has one, from node i. It does not wait.
+func (c *Claim) removeTicket(i int) {
+	if c.req.Ticket != nil {
+		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
+	}
+}
+
 // sendDequeue removes a ticket from node i as soon as the limiter allows. It does not block. An abandoned ticket
 // expires by itself, so Drain waits only for the dequeues already admitted.
 func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {

@@ -218,9 +218,9 @@ func wantAcquiresBehind(
 func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for name, newLock := range locktest.ExclusiveKinds {
-		for _, n := range locktest.Cases(3, 5) {
+		for _, n := range locktest.Cases(3, 4) {
 			cutOff := func(cl *locktest.Cluster, c *locktest.Client) {
-				for _, master := range cl.Nodes[:n/2] {
+				for _, master := range cl.Nodes[:(n-1)/2] {
 					master.Stop()
 				}
 				c.Inject(locktest.Latency(ms))

@@ -132,6 +132,29 @@ func TestRetry_ReportsOutage(t *testing.T) {
 	}
 }
 
+// Half of an even number of masters can refuse the lock without being a quorum. A waiter needs one more vote to tell a
+// holder from an outage.
+func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
+	for _, n := range []int{2, 4} {
+		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+			c := cl.Client()
+			for i, link := range c.Links {
+				link.Inject(locktest.Latency(time.Duration(i+1) * ms))
+			}
+			policy := redlock.WithRetry(redlock.RetryPolicy{Attempts: 4, Delay: time.Second})
+			_, err := newLock(c.Client, policy).Acquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+
+			for _, master := range cl.Nodes[n/2:] {
+				master.Freeze()
+			}
+			_, err = newLock(c.Client, redlock.WithWait(5*time.Second)).Acquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		})
+	}
+}
+
 func TestRetry_ContinuesThroughOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		t.Run(name, func(t *testing.T) {

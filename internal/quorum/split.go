@@ -62,14 +62,16 @@ func (r Result) Split() bool {
 	return r.Outcome() != Won && !r.Unreachable() && (r.Scattered || !Taken(r.Votes))
 }
 
-// lacksEvidence reports whether the round is a refused acquire that needs more votes to tell a holder from a split
-// vote. A waiter only asks once, as it tries again either way. The caller holds mu.
+// lacksEvidence reports whether the round is a refused acquire that needs more votes to tell a holder from an outage or
+// a split vote. The caller holds mu.
 func (r *round) lacksEvidence() bool {
-	if r.acquire == nil || r.acquire.Ticket != nil && !r.acquire.Ticket.New {
+	switch {
+	case r.acquire == nil, r.tally.Outcome() != Lost, r.tally.Unreachable():
 		return false
-	}
-	if r.tally.Outcome() != Lost || r.tally.Unreachable() {
-		return false
+	case !r.tally.quorumVoted():
+		return true // half of an even number of nodes has refused
+	case r.acquire.Ticket != nil && !r.acquire.Ticket.New:
+		return false // a waiter retries either way
 	}
 	votes := r.votes(ErrNotAwaited)
 	if r.acquire.Ticket != nil || r.acquire.Primitive == node.Semaphore { // see mayHaveLastSlot
@@ -82,7 +84,7 @@ func (r *round) lacksEvidence() bool {
 // isStalled reports whether the round is an acquire on which a quorum has voted, and only unresponsive nodes could
 // break the tie. Waiting for them would block the competing attempts for a whole timeout. The caller holds mu.
 func (r *round) isStalled() bool {
-	if r.acquire == nil || r.tally.granted+r.tally.refused < Size(len(r.calls)) {
+	if r.acquire == nil || !r.tally.quorumVoted() {
 		return false
 	}
 	unresponsive := 0

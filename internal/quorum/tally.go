@@ -91,6 +91,9 @@ func (t Tally) Settled() bool {
 // Granted returns the number of nodes that have granted.
 func (t Tally) Granted() int { return t.granted }
 
+// quorumVoted reports whether a majority has granted or refused.
+func (t Tally) quorumVoted() bool { return t.granted+t.refused >= Size(t.n) }
+
 // outstanding returns the number of nodes that have not voted.
 func (t Tally) outstanding() int { return t.n - t.granted - t.refused - t.unknown - t.absent }
 

@@ -128,6 +128,9 @@ var waitMutants = []mutant{
 	{"availability: a try ignores votes that would prove a holder", quorum + "round.go",
 		" && !r.lacksEvidence()", "",
 		test(redlock, "TestTry_SkipsOnlyOnEvidence")},
+	{"availability: a waiter takes half of the masters for a quorum", quorum + "split.go",
+		"case !r.tally.quorumVoted():", "case false:",
+		test(redlock, "TestRetry_AwaitsQuorumOfEvenMasters")},
 
 	{"load: the in-flight limit is too high", quorum + "limiter.go",
 		"maxInflight = 512", "maxInflight = 8000",

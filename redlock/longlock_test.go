@@ -243,6 +243,42 @@ func TestLongLock_PermitBarsOnlyItsSlot(t *testing.T) {
 	})
 }
 
+// The last master grants another slot, and gives it up for a repair that it refuses.
+func TestLongLock_DroppedSlotIsNotCopied(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		first := cl.Client(locktest.Seeded(1))
+		short := locktest.Acquire(t, first.Semaphore("a", 2))
+		first.Links[2].Inject(locktest.Disconnect)
+		locktest.Release(t, short)
+		s := cl.Client(locktest.Seeded(1)).Semaphore("a", 2, longTTL)
+		long := locktest.Acquire(t, s)
+		if long.Permit() != short.Permit() {
+			t.Fatalf("permits %d and %d, want the same for the same seed", short.Permit(), long.Permit())
+		}
+		time.Sleep(time.Second) // until the repairs have ended
+		locktest.WantErr(t, s.ForceRelease(t.Context(), long.Holder()), nil)
+		cl.RollingRestart(0, 1)
+		locktest.Acquire(t, s)
+		locktest.WantTry(t, s, nil)
+	})
+}
+
+// A failed Resume frees the name, which must stay free.
+func TestLongLock_ReplacedHolderIsNotCopied(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		names := []string{"a", "b"}
+		handle, err := locktest.Acquire(t, cl.Client().Group(names, longTTL)).Detach(t.Context())
+		locktest.WantErr(t, err, nil)
+		c := cl.Client()
+		c.Inject(locktest.Only(node.Acquire, locktest.DropReply))
+		_, err = c.Group(names).Resume(t.Context(), handle)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		time.Sleep(time.Second) // until the rollback has ended
+		cl.RollingRestart(0, 1)
+		locktest.WantTry(t, cl.Client().Group(names), nil)
+	})
+}
+
 func TestLongLock_DowngradeAdmitsReaders(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		rw, rival := cl.Client().RWMutex("a", longTTL), cl.Client().RWMutex("a")

@@ -142,9 +142,12 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 			for i, link := range c.Links {
 				link.Inject(locktest.Latency(time.Duration(i+1) * ms))
 			}
-			policy := redlock.WithRetry(redlock.RetryPolicy{Attempts: 4, Delay: time.Second})
-			_, err := newLock(c.Client, policy).Acquire(t.Context())
+			start := time.Now()
+			_, err := newLock(c.Client, redlock.WithRetry(redlock.RetryPolicy{Attempts: 8, Delay: time.Second})).Acquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+			if d := time.Since(start); d < 5*time.Second {
+				t.Errorf("8 attempts, a second apart, took %v", d)
+			}
 
 			for _, master := range cl.Nodes[n/2:] {
 				master.Freeze()

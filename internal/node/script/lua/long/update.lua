@@ -16,6 +16,8 @@ for i = 1, names do
   local ends = former ~= mode and redis.call('ZSCORE', index, grantEntry(key, former))
   if ends then
     redis.call('ZREM', index, grantEntry(key, former))
+  end
+  if ends and granted then -- otherwise the hold is gone, and ForceRelease could not find its entry
     retain(index, grantEntry(key, mode), now, math.max(0, ends - now))
   end
   if granted and ttl > 0 then

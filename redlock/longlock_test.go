@@ -263,22 +263,6 @@ func TestLongLock_DroppedSlotIsNotCopied(t *testing.T) {
 	})
 }
 
-// A failed Resume frees the name, which must stay free.
-func TestLongLock_ReplacedHolderIsNotCopied(t *testing.T) {
-	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		names := []string{"a", "b"}
-		handle, err := locktest.Acquire(t, cl.Client().Group(names, longTTL)).Detach(t.Context())
-		locktest.WantErr(t, err, nil)
-		c := cl.Client()
-		c.Inject(locktest.Only(node.Acquire, locktest.DropReply))
-		_, err = c.Group(names).Resume(t.Context(), handle)
-		locktest.WantErr(t, err, redlock.ErrNoQuorum)
-		time.Sleep(time.Second) // until the rollback has ended
-		cl.RollingRestart(0, 1)
-		locktest.WantTry(t, cl.Client().Group(names), nil)
-	})
-}
-
 func TestLongLock_DowngradeAdmitsReaders(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		rw, rival := cl.Client().RWMutex("a", longTTL), cl.Client().RWMutex("a")

@@ -218,7 +218,7 @@ func wantAcquiresBehind(
 func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for name, newLock := range locktest.ExclusiveKinds {
-		for _, n := range locktest.Cases(3, 4) {
+		for _, n := range locktest.Cases(3, 4, 5) {
 			cutOff := func(cl *locktest.Cluster, c *locktest.Client) {
 				for _, master := range cl.Nodes[:(n-1)/2] {
 					master.Stop()

@@ -23,17 +23,9 @@ var mutexScripts = map[node.Kind]*Script{
 		concat(lockKeys, fenceKeys, queueKeys, copyKeys), namesArg),
 }
 
-var resume = newScript("clock fence horizon copies quarantine token long/index mutex/grant mutex/resume",
-	concat(grantKeys, resumeKeys), concat(grantArgs, resumeArgs))
-
-func resumeKeys(op *node.Op, w *Writer) {
-	w.add(op.Keys[0].Tombstone(op.Replaces))
-	if op.Guard.Enabled() {
-		w.add(op.Guard.Index)
-	}
-}
-
-func resumeArgs(op *node.Op, w *Writer) { w.add(op.Replaces, op.TombstoneTTL.Milliseconds()) }
+var resume = newScript("clock fence horizon copies quarantine token mutex/grant mutex/resume",
+	concat(grantKeys, func(op *node.Op, w *Writer) { w.add(op.Keys[0].Tombstone(op.Replaces)) }),
+	concat(grantArgs, func(op *node.Op, w *Writer) { w.add(op.Replaces, op.TombstoneTTL.Milliseconds()) }))
 
 // grantKeys appends the keys of mutex/grant.lua.
 var grantKeys = concat(guardKeys, tombstoneKey, fenceKeys, reservationKeys, lockKeys, queueKeys, copyKeys)

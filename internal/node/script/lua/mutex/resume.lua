@@ -2,7 +2,6 @@
 -- acquire.lua.
 
 local detached, detachedTombstone, tombstoneTTL = ARGV[8], KEYS[copies + names + 1], ARGV[9]
-local index = guard and KEYS[copies + names + 2]
 
 for i = 1, names do
   local other = redis.call('GET', KEYS[locks + i])
@@ -19,9 +18,6 @@ redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL) -- a delayed repair
 for i = 1, names do
   if redis.call('GET', KEYS[locks + i]) == detached then -- a delayed call must not shorten the new holder's TTL
     redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
-  end
-  if index then -- a rollback would leave the entry, and the next restart would bring the lock back
-    redis.call('ZREM', index, indexEntry('grant', KEYS[copies + i], 'W ' .. detached))
   end
 end
 return drawNumber()

@@ -283,6 +283,46 @@ func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
 	})
 }
 
+// The first waiter reaches a bare majority, one master of which lacks the held lock and grants every attempt. Its
+// ticket depends on the rollback there, even on one that must be retried.
+func TestFair_RetriedRollbackRestoresTicket(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		for _, leaves := range []bool{false, true} {
+			t.Run(fmt.Sprint(kind, ", leaves ", leaves), func(t *testing.T) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					newLock := locktest.ExclusiveKinds[kind]
+					holder, first := cl.Client(), cl.Client(locktest.Seeded(1))
+					holder.Links[0].Inject(locktest.Disconnect)
+					first.Links[2].Inject(locktest.Disconnect)
+					held := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
+					ctx, cancel := context.WithCancel(t.Context())
+					defer cancel()
+					go func() { _, _ = newLock(first.Client).Acquire(ctx) }()
+					time.Sleep(5 * time.Second)
+
+					failed := make(chan struct{}, 1)
+					first.Links[0].Inject(locktest.Only(node.Release, func(op *node.Op) locktest.Fault {
+						failed <- struct{}{}
+						return locktest.Disconnect(op)
+					}))
+					<-failed
+					first.Links[0].Inject(locktest.Only(node.Acquire, locktest.Latency(90*ms)))
+					want := redlock.ErrNotAcquired
+					if leaves {
+						cancel()
+						want = nil
+					}
+					time.Sleep(150 * ms) // until the retry
+					locktest.Release(t, held)
+					later := cl.Client()
+					later.Links[1].Inject(locktest.Disconnect)
+					locktest.WantTry(t, newLock(later.Client), want)
+				})
+			})
+		}
+	}
+}
+
 // One node at a time fails in a random way.
 func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
 	t.Parallel()

@@ -75,9 +75,10 @@ func (w *Waiter) forgetNumber() {
 
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *Waiter) dequeue() {
-	w.leaveBacklog() // first, so that no renewal restores the ticket
+	// These come first, so that no renewal or rollback restores the ticket.
+	w.leaveBacklog()
+	w.enqueued.Store(false)
 	w.manager.config.Engine.Dequeue(w.request(w.ticket))
-	w.enqueued = false
 	w.passTurn()
 }
 

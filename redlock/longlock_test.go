@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -260,6 +261,86 @@ func TestLongLock_DroppedSlotIsNotCopied(t *testing.T) {
 		cl.RollingRestart(0, 1)
 		locktest.Acquire(t, s)
 		locktest.WantTry(t, s, nil)
+	})
+}
+
+// takeProposedSlot lets a competing attempt hold the slot that c is about to request from master i, for 30 ms.
+func takeProposedSlot(cl *locktest.Cluster, c *locktest.Client, i int, afterwards locktest.Injector) {
+	var requested atomic.Bool
+	c.Links[i].Inject(func(op *node.Op) locktest.Fault {
+		if requested.Swap(true) {
+			return afterwards(op)
+		}
+		rival := *op
+		rival.Holder, rival.TTL, rival.Long, rival.Floor, rival.Cache = "rival", 30*ms, false, op.Floor-1000, nil
+		cl.Nodes[i].Run(&rival)
+		return locktest.Fault{}
+	})
+}
+
+// One master grants another slot than the rest, and misses the repair.
+func TestLongLock_SlotRepairIsRetried(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		takeProposedSlot(cl, holder, 1, locktest.Disconnect)
+		locktest.Acquire(t, holder.Semaphore("a", 2, longTTL))
+		time.Sleep(locktest.NodeTimeout / 2)
+		holder.Inject(nil)
+		cl.RollingRestart(2)
+		locktest.WantTry(t, cl.Client().Semaphore("a", 2), nil)
+	})
+}
+
+// restartAndCopy restarts master 1 and resolves its quarantine. It calls listing before the other masters list their
+// long locks, and copying while these are in flight to master 1.
+func restartAndCopy(t *testing.T, cl *locktest.Cluster, listing, copying func()) {
+	t.Helper()
+	c := cl.Client()
+	var listed, copied sync.Once
+	c.Inject(locktest.Only(node.ListLong, func(*node.Op) locktest.Fault {
+		listed.Do(func() { go listing() })
+		return locktest.Fault{Delay: 2 * ms}
+	}))
+	c.Links[1].Inject(func(op *node.Op) locktest.Fault {
+		if op.Kind != node.CopyLong || len(op.Page.Entries) == 0 {
+			return locktest.Fault{}
+		}
+		copied.Do(func() { go copying() })
+		return locktest.Fault{Delay: locktest.NodeTimeout * 3 / 4}
+	})
+	locktest.RestartEmpty(cl.Nodes[1])
+	locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+	time.Sleep(15 * time.Second)
+}
+
+// The other two masters grant different slots, which are listed before they agree.
+func TestLongLock_FinalSlotOvertakesCopy(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		locktest.Acquire(t, holder.Mutex("b", longTTL)) // so that there is an index to list
+		holder.Links[2].Inject(func(op *node.Op) locktest.Fault {
+			if op.Exact {
+				return locktest.Fault{Delay: 90 * ms}
+			}
+			return locktest.Fault{}
+		})
+		takeProposedSlot(cl, holder, 0, locktest.Latency(0))
+		restartAndCopy(t, cl, func() { locktest.Acquire(t, holder.Semaphore("a", 2, longTTL)) }, func() {})
+		cl.Nodes[2].Stop()
+		s := cl.Client().Semaphore("a", 2, redlock.WithWait(time.Second))
+		locktest.Acquire(t, s)
+		locktest.WantTry(t, s, redlock.ErrNotAcquired)
+	})
+}
+
+func TestLongLock_DowngradeOvertakesCopy(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		rw, rival := cl.Client().RWMutex("a", longTTL), cl.Client().RWMutex("a")
+		l := locktest.Acquire(t, rw.Writer())
+		restartAndCopy(t, cl, func() {}, func() { locktest.WantErr(t, rw.Downgrade(t.Context(), l), nil) })
+		cl.RollingRestart(2, 0)
+		locktest.WantTry(t, rival.Reader(), nil)
+		locktest.WantTry(t, rival.Writer(), redlock.ErrNotAcquired)
 	})
 }
 

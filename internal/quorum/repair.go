@@ -33,7 +33,8 @@ func (c *Claim) repairNode(i int, op *node.Op, receiver node.Receiver) {
 // reconcileNode brings node i, whose reply to the last acquire was v, in line with the held claim. Unless the node
 // granted the final slot, it removes the ticket and, for a semaphore, sends a repair, which moves any other slot to the
 // final one or frees it. Nodes that refused are repaired too, because callers rarely find a slot with a majority while
-// the nodes disagree on which are free. The caller holds mu.
+// the nodes disagree on which are free, and so are quarantined ones, which may have copied another slot. The caller
+// holds mu.
 func (c *Claim) reconcileNode(i int, v node.Vote) {
 	inDoubt, setters := c.states[i].countSetters()
 	if v.Verdict == node.Granted && v.Slot == c.slot {
@@ -42,17 +43,18 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 		}
 		return
 	}
-	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused) {
+	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused || v.Reason == node.Quarantined) {
 		slotRepair{c, slotRepairRetries}.send(i)
 	}
 	c.removeTicket(i)
 }
 
-// slotRepairRetries is how often a refused slotRepair is repeated: after 1/64, 1/16, 1/4 and one whole node timeout.
+// slotRepairRetries is how often a failed slotRepair is repeated: after 1/64, 1/16, 1/4 and one whole node timeout.
 const slotRepairRetries = 4
 
-// slotRepair stores a new permit on a node that lacks it. It retries while another holder has the slot, as that is
-// usually a competing attempt. A node without the permit would count a free slot, and admit waiters out of order (I8).
+// slotRepair stores a new permit on a node that lacks it. It retries if the node does not reply, or while another
+// holder has the slot, as that is usually a competing attempt. A node without the permit would count a free slot, and
+// admit waiters out of order (I8).
 type slotRepair struct {
 	claim   *Claim
 	retries int // that remain
@@ -66,7 +68,7 @@ func (r slotRepair) send(i int) {
 
 // Reply implements [node.Receiver].
 func (r slotRepair) Reply(call *node.Call) {
-	if v, _ := call.Vote(); v.Reason != node.Held || r.retries == 0 {
+	if v, _ := call.Vote(); v.Reason != node.Held && v.Verdict != node.Unknown || r.retries == 0 {
 		return
 	}
 	c := r.claim

@@ -4,7 +4,7 @@
 -- Replies  CODE_GRANTED
 --          CODE_REFUSED  the record is not the expected one, or another client is copying
 
-local record, index, tombstones, copying = unpack(KEYS, 1, 4) -- then the key of each entry
+local record, index, corrections, copying = unpack(KEYS, 1, 4) -- then the key of each entry
 local expected, entries = ARGV[1], tonumber(ARGV[2]) -- then the hold and the TTL of each entry
 
 local now = clock()
@@ -15,8 +15,10 @@ removeExpired(index, now)
 redis.call('SET', copying, expected, 'PX', tostring(COPYING_TTL))
 for i = 1, entries do
   local key, hold, ttl = KEYS[4 + i], ARGV[2 * i + 1], tonumber(ARGV[2 * i + 2])
-  if not redis.call('HGET', tombstones, string.match(hold, ' (.*)$') .. ' ' .. key) then
-    addCopy(index, key, hold, now, ttl)
+  local mode, holder = string.match(hold, '^(%w+) (.*)$')
+  mode = redis.call('HGET', corrections, holder .. ' ' .. key) or mode
+  if mode ~= '' then
+    addCopy(index, key, mode .. ' ' .. holder, now, ttl)
   end
 end
 return CODE_GRANTED

@@ -8,7 +8,7 @@
 local stepKeys, names, mode, ttl = tonumber(ARGV[1]), tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local stepArgs = {unpack(ARGV, 5)}
 local holder = stepArgs[1]
-local record, index, tombstones = unpack(KEYS, stepKeys + 1, stepKeys + 3)
+local record, index, corrections = unpack(KEYS, stepKeys + 1, stepKeys + 3)
 local copies = stepKeys + 3 -- offset in KEYS
 local slots = KEYS[5] -- only for a semaphore: see shared/layout.lua
 
@@ -29,4 +29,15 @@ local function dropCopies(key, now)
     end
   end
   return left
+end
+
+local function quarantineState() return string.match(redis.call('GET', record) or '', ' (%a+) ') end
+
+-- correctCopies sets the mode of the holder's copies that are still in flight. '' discards them, and is final.
+local function correctCopies(key, as)
+  local state, field = quarantineState(), holder .. ' ' .. key
+  if state and state ~= 'told' and (as == '' or redis.call('HGET', corrections, field) ~= '') then
+    redis.call('HSET', corrections, field, as)
+    redis.call('PEXPIRE', corrections, tostring(COPY_TOMBSTONE_TTL))
+  end
 end

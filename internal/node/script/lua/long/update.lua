@@ -23,9 +23,12 @@ for i = 1, names do
   if granted and ttl > 0 then
     retain(index, grantEntry(key, mode), now, ttl)
   end
-  local left = final and dropCopies(key, now)
-  if left then
-    addCopy(index, key, mode .. ' ' .. holder, now, left)
+  if final then
+    correctCopies(key, mode)
+    local left = dropCopies(key, now)
+    if left then
+      addCopy(index, key, mode .. ' ' .. holder, now, left)
+    end
   end
 end
 return reply

@@ -34,6 +34,7 @@ type History struct {
 	failedAt   map[route]time.Duration // when a batch last failed
 	lostQuorum map[int]time.Duration   // by client: when failed batches last left it without a quorum
 
+	closeTimedOut []bool             // by client
 	hasVoted      []bool             // by master
 	copies        map[placement]bool // every copy that was sent to a master
 	missedRelease sync.Map           // set of holders whose release failed on some master

@@ -63,8 +63,8 @@ func (h *History) checkReleased() {
 		if slices.ContainsFunc(h.wipes, func(w wipe) bool { return w.node == e.node && e.at-e.transit <= w.at && w.at <= e.at }) {
 			continue // the master lost the tombstone while the call was in flight
 		}
-		if c := h.plan.Clients[e.client]; c.CloseAt > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || c.CloseTimeout > 0) {
-			continue // locks that a closing client could not release in time expire
+		if c := h.plan.Clients[e.client]; c.CloseAt > 0 && (h.plan.Loss > 0 || len(h.plan.Faults) > 0 || h.closeTimedOut[e.client]) {
+			continue // I5 excepts locks that a closing client could not release in time
 		}
 		if h.net.hasLease(e.node, a.lock, e.op.Holder) && (!mine || !h.missedForceRelease(a, e.node)) {
 			h.violatef("I5: n%d has %v for %s of %v, who is gone", e.node+1, a.lock, e.op.Holder, a)

@@ -163,7 +163,7 @@ func (h *History) outageUntil() (until time.Duration) {
 			until = max(until, min(now, since+h.plan.longestTTL(i)))
 		}
 		// Unreleased locks remain until they expire.
-		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || c.CloseTimeout > 0) {
+		if c := h.plan.Clients[i]; c.CloseAt > 0 && c.CloseAt < now && (h.plan.Loss > 0 || h.closeTimedOut[i]) {
 			until = max(until, min(now, c.CloseAt+h.plan.longestTTL(i)))
 		}
 	}

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -56,7 +57,7 @@ func newHistory(p *Plan) *History {
 		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{},
 		byHolder: map[string]*acquisition{}, slots: map[string][]int{},
 		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{},
-		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{},
+		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{}, closeTimedOut: make([]bool, len(p.Clients)),
 		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}
 	h.net = newNetwork(p, h)
@@ -99,18 +100,17 @@ func (sim *simulation) connect(t *testing.T, i int) {
 		t.Fatal(err)
 	}
 	if at := sim.plan.Clients[i].CloseAt; at > 0 {
-		time.AfterFunc(at, func() { closeClient(c, sim.plan.Clients[i].CloseTimeout) })
+		time.AfterFunc(at, func() { sim.closeClient(i, c) })
 	}
 	sim.clients = append(sim.clients, c)
 }
 
-// closeClient closes c within limit, or within the default timeout if limit is 0.
-func closeClient(c *redlock.Client, limit time.Duration) {
-	if limit == 0 {
-		_ = c.Close()
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+// closeClient closes client i as planned, and records whether that timed out.
+func (sim *simulation) closeClient(i int, c *redlock.Client) {
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(sim.plan.Clients[i].CloseTimeout, 2*sim.plan.timeout()))
 	defer cancel()
 	_ = c.Shutdown(ctx)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.closeTimedOut[i] = ctx.Err() != nil
 }

@@ -225,6 +225,21 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 }
 
 // Each caller reaches the head of the queue too close to its deadline to get a reply.
+// The holder releases, but the waiter's votes stay split for the rest of its wait.
+func TestLocalQueue_TimeoutReportsLastingSplit(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		holder, c := cl.Client(), cl.Client()
+		held := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
+		time.AfterFunc(time.Second, func() {
+			c.Links[2].Inject(locktest.Disconnect)
+			holder.Links[0].Inject(locktest.Disconnect)
+			locktest.Release(t, held)
+		})
+		_, err := newLock(c.Client, redlock.WithWait(5*time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrUndecided)
+	})
+}
+
 func TestLocalQueue_TimeoutNamesHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.Client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithTTL(time.Hour)))

@@ -125,11 +125,13 @@ func (w *Waiter) Record(res quorum.Result) {
 	}
 	if !res.Unreachable() && !res.Late && !res.Split() {
 		q.taken, q.takenAt = res, time.Now()
+	} else if w.splits > maxQuickRetries { // too many for a hand-off
+		q.takenAt = time.Time{}
 	}
 }
 
 // Last returns the result to report for a wait that began at since. Another caller may have made that attempt. Votes
-// often split during a hand-off, so a split does not override evidence that the lock was taken during the wait.
+// often split during a hand-off, so a brief split does not override evidence that the lock was taken during the wait.
 func (w *Waiter) Last(since time.Time) quorum.Result {
 	q := w.local
 	q.mu.Lock()

@@ -52,9 +52,8 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 // slotRepairRetries is how often a failed slotRepair is repeated: after 1/64, 1/16, 1/4 and one whole node timeout.
 const slotRepairRetries = 4
 
-// slotRepair stores a new permit on a node that lacks it. It retries if the node does not reply, or while another
-// holder has the slot, as that is usually a competing attempt. A node without the permit would count a free slot, and
-// admit waiters out of order (I8).
+// slotRepair stores a new permit on a node that lacks it. It retries while another holder has the slot, as that is
+// usually a competing attempt. A node without the permit would count a free slot, and admit waiters out of order (I8).
 type slotRepair struct {
 	claim   *Claim
 	retries int // that remain
@@ -68,7 +67,9 @@ func (r slotRepair) send(i int) {
 
 // Reply implements [node.Receiver].
 func (r slotRepair) Reply(call *node.Call) {
-	if v, _ := call.Vote(); v.Reason != node.Held && v.Verdict != node.Unknown || r.retries == 0 {
+	v, _ := call.Vote()
+	mayBeCopied := v.Verdict == node.Unknown && call.Op.Long // the node may have another slot, which would spread
+	if v.Reason != node.Held && !mayBeCopied || r.retries == 0 {
 		return
 	}
 	c := r.claim

@@ -16,8 +16,8 @@ redis.call('SET', copying, expected, 'PX', tostring(COPYING_TTL))
 for i = 1, entries do
   local key, hold, ttl = KEYS[4 + i], ARGV[2 * i + 1], tonumber(ARGV[2 * i + 2])
   local mode, holder = string.match(hold, '^(%w+) (.*)$')
-  mode = redis.call('HGET', corrections, holder .. ' ' .. key) or mode
-  if mode ~= '' then
+  if not redis.call('HGET', corrections, holder .. ' ' .. key) then
+    mode = redis.call('HGET', corrections, 'mode ' .. holder .. ' ' .. key) or mode
     addCopy(index, key, mode .. ' ' .. holder, now, ttl)
   end
 end

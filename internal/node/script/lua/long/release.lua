@@ -16,6 +16,6 @@ for i = 1, names do
   elseif ttl > 0 and (copied or quarantineState()) then -- this master may have lost the lock that would have stayed
     addCopy(index, key, 'W ' .. released, now, ttl)
   end
-  correctCopies(key, '')
+  correctCopies(holder .. ' ' .. key, '')
 end
 return reply

@@ -33,11 +33,11 @@ end
 
 local function quarantineState() return string.match(redis.call('GET', record) or '', ' (%a+) ') end
 
--- correctCopies sets the mode of the holder's copies that are still in flight. '' discards them, and is final.
-local function correctCopies(key, as)
-  local state, field = quarantineState(), holder .. ' ' .. key
-  if state and state ~= 'told' and (as == '' or redis.call('HGET', corrections, field) ~= '') then
-    redis.call('HSET', corrections, field, as)
+-- correctCopies stores a field of RECORD:released if copies may still be in flight.
+local function correctCopies(field, value)
+  local state = quarantineState()
+  if state and state ~= 'told' then
+    redis.call('HSET', corrections, field, value)
     redis.call('PEXPIRE', corrections, tostring(COPY_TOMBSTONE_TTL))
   end
 end

@@ -24,7 +24,7 @@ for i = 1, names do
     retain(index, grantEntry(key, mode), now, ttl)
   end
   if final then
-    correctCopies(key, mode)
+    correctCopies('mode ' .. holder .. ' ' .. key, mode)
     local left = dropCopies(key, now)
     if left then
       addCopy(index, key, mode .. ' ' .. holder, now, left)

@@ -36,17 +36,18 @@ type fault struct {
 	name       string
 	start      func(tb testing.TB, n int) []*masters.Master // default: masters.Start
 	begin, end func(m *masters.Master)
-	most       promise // if most masters have it
-	only       promise // if there is only one master; default: most
-	shared     promise // for readers and writers, if most masters have it; default: most
-	forgets    bool    // the master is silent after it
+	then       func(m *masters.Master) // follows begin on all of them, so that no lease is repaired in between
+	most       promise                 // if most masters have it
+	only       promise                 // if there is only one master; default: most
+	shared     promise                 // for readers and writers, if most masters have it; default: most
+	forgets    bool                    // the master is silent after it
 }
 
 var faults = []fault{
 	{name: "paused", begin: (*masters.Master).Pause, end: (*masters.Master).Resume, most: lost},
 	{name: "killed", begin: (*masters.Master).Kill, end: (*masters.Master).Restart, most: lost, forgets: true},
 	{
-		name: "restarted without its data", begin: func(m *masters.Master) { m.Kill(); m.Restart() }, end: func(*masters.Master) {},
+		name: "restarted without its data", begin: (*masters.Master).Kill, then: (*masters.Master).Restart, end: func(*masters.Master) {},
 		most: lost, only: replaced, forgets: true,
 	},
 	{name: "cut off from the network", start: masters.Reach, begin: (*masters.Master).Disconnect, end: (*masters.Master).Connect, most: lost},
@@ -159,6 +160,11 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 	}
 	for _, m := range all[:s.ill] {
 		f.begin(m)
+	}
+	if f.then != nil {
+		for _, m := range all[:s.ill] {
+			f.then(m)
+		}
 	}
 	var looks sync.WaitGroup
 	for i, p := range primitives {

@@ -128,19 +128,30 @@ type placement struct {
 	holder string
 }
 
-// majorityMiscounts reports whether a majority of the masters are each cut off from a holder or earlier waiter of the
-// semaphore, whose permit or ticket they may lack: the last exception of I8. The caller holds mu.
+// majorityMiscounts reports whether a majority of the masters may each lack a permit or an earlier ticket of the
+// semaphore: the last exception of I8. The caller holds mu.
 func (h *History) majorityMiscounts(a *acquisition) bool {
 	count := 0
 	for master := range h.plan.nodesOf(a.client) {
 		if slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
-			return o != a && o.called < a.called && o.lock.sharesKeys(a.lock) && (o.isHeld() || o.isWaiting()) &&
-				h.plan.faultEnd(o.called, o.client, master, Cut) > a.called
+			if o == a || o.called >= a.called || !o.lock.sharesKeys(a.lock) || !o.isHeld() && !o.isWaiting() {
+				return false
+			}
+			isCutOff := master >= h.plan.nodesOf(o.client) || h.plan.faultEnd(o.called, o.client, master, Cut) > a.called
+			return isCutOff || o.isHeld() && h.refusedRepair(master, o.lease.Holder(), a.called)
 		}) {
 			count++
 		}
 	}
 	return count >= h.plan.quorumOf(a.client)
+}
+
+// refusedRepair reports whether a master has refused a repair of holder since the given time. The caller holds mu.
+func (h *History) refusedRepair(master int, holder string, since time.Duration) bool {
+	return slices.ContainsFunc(h.events, func(e event) bool {
+		return e.at >= since && e.node == master && e.op != nil && e.op.Kind == node.Repair && e.op.Holder == holder &&
+			e.vote.Verdict == node.Refused
+	})
 }
 
 // isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed

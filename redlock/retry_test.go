@@ -158,6 +158,18 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 	}
 }
 
+// Three of four masters have the lock, including the slowest.
+func TestRetry_AwaitsMajorityOfRefusals(t *testing.T) {
+	locktest.RunEachKind(t, 4, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		holder, c := cl.Client(), cl.Client()
+		holder.Links[2].Inject(locktest.Disconnect)
+		locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
+		c.Links[3].Inject(locktest.Latency(ms))
+		_, err := newLock(c.Client, redlock.WithWait(20*time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+	})
+}
+
 func TestRetry_ContinuesThroughOutage(t *testing.T) {
 	for name, fail := range locktest.NodeFaults {
 		t.Run(name, func(t *testing.T) {

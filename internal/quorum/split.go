@@ -68,8 +68,8 @@ func (r *round) lacksEvidence() bool {
 	switch {
 	case r.acquire == nil, r.tally.Outcome() != Lost, r.tally.Unreachable():
 		return false
-	case !r.tally.quorumVoted():
-		return true // half of an even number of nodes has refused
+	case 2*r.tally.refused == len(r.calls):
+		return true // enough to lose, but not a majority
 	case r.acquire.Ticket != nil && !r.acquire.Ticket.New:
 		return false // a waiter retries either way
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -283,44 +284,42 @@ func TestFair_UndecidedAttemptKeepsPosition(t *testing.T) {
 	})
 }
 
-// The first waiter reaches a bare majority, one master of which lacks the held lock and grants every attempt. Its
-// ticket depends on the rollback there, even on one that must be retried.
-func TestFair_RetriedRollbackRestoresTicket(t *testing.T) {
-	for _, kind := range locktest.FairKinds {
-		for _, leaves := range []bool{false, true} {
-			t.Run(fmt.Sprint(kind, ", leaves ", leaves), func(t *testing.T) {
-				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					newLock := locktest.ExclusiveKinds[kind]
-					holder, first := cl.Client(), cl.Client(locktest.Seeded(1))
-					holder.Links[0].Inject(locktest.Disconnect)
-					first.Links[2].Inject(locktest.Disconnect)
-					held := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
-					ctx, cancel := context.WithCancel(t.Context())
-					defer cancel()
-					go func() { _, _ = newLock(first.Client).Acquire(ctx) }()
-					time.Sleep(5 * time.Second)
+// The first ticket is on masters 0 and 1, with a number from a clock that is ahead. Only master 2 proposes a number to
+// the second waiter, because master 0 grants its attempt and misses its next message.
+func TestFair_NumberNeedsMajorityOfProposals(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.Nodes[1].ClockStep(500 * ms)
+		holder, first, second := cl.Client(), cl.Client(), cl.Client()
+		holder.Links[0].Inject(locktest.Disconnect)
+		s := holder.Semaphore("a", 2, redlock.WithTTL(time.Minute))
+		released, kept := locktest.Acquire(t, s), locktest.Acquire(t, s)
+		checker := locktest.NewChecker(t, 0)
+		var waiters sync.WaitGroup
+		first.Links[2].Inject(locktest.Disconnect)
+		waiters.Go(func() { checker.Use(t.Context(), first.Semaphore("a", 2), 0, 0, ms) })
+		time.Sleep(300 * ms)
 
-					failed := make(chan struct{}, 1)
-					first.Links[0].Inject(locktest.Only(node.Release, func(op *node.Op) locktest.Fault {
-						failed <- struct{}{}
-						return locktest.Disconnect(op)
-					}))
-					<-failed
-					first.Links[0].Inject(locktest.Only(node.Acquire, locktest.Latency(90*ms)))
-					want := redlock.ErrNotAcquired
-					if leaves {
-						cancel()
-						want = nil
-					}
-					time.Sleep(150 * ms) // until the retry
-					locktest.Release(t, held)
-					later := cl.Client()
-					later.Links[1].Inject(locktest.Disconnect)
-					locktest.WantTry(t, newLock(later.Client), want)
-				})
-			})
+		var missed atomic.Bool
+		second.Links[0].Inject(locktest.Only(node.Enqueue, func(op *node.Op) locktest.Fault {
+			if missed.Swap(true) {
+				return locktest.Fault{}
+			}
+			return locktest.Disconnect(op)
+		}))
+		second.Links[1].Inject(locktest.Disconnect)
+		waiters.Go(func() { checker.Use(t.Context(), second.Semaphore("a", 2), 1, 0, ms) })
+		time.Sleep(50 * ms)
+
+		for _, c := range []*locktest.Client{holder, first, second} {
+			c.Inject(nil)
 		}
-	}
+		time.Sleep(time.Second)
+		locktest.WantErr(t, kept.Extend(t.Context(), time.Minute), nil) // repairs master 0
+		time.Sleep(5 * time.Second)
+		locktest.Release(t, released)
+		waiters.Wait()
+		checker.WantOrder(2)
+	})
 }
 
 // One node at a time fails in a random way.

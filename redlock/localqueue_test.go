@@ -225,17 +225,22 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 }
 
 // Each caller reaches the head of the queue too close to its deadline to get a reply.
-// The holder releases, but the waiter's votes stay split for the rest of its wait.
+// The holder releases, but the votes stay split. No caller lasts long enough to make many attempts of its own.
 func TestLocalQueue_TimeoutReportsLastingSplit(t *testing.T) {
-	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		holder, c := cl.Client(), cl.Client()
-		held := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
-		time.AfterFunc(time.Second, func() {
+		held := locktest.Acquire(t, holder.Mutex("a", redlock.WithTTL(time.Minute)))
+		lock := c.Mutex("a", redlock.WithWait(2*time.Second))
+		for range 19 {
+			go func() { _, _ = lock.Acquire(t.Context()) }()
+			time.Sleep(100 * ms)
+		}
+		time.AfterFunc(99*ms, func() {
 			c.Links[2].Inject(locktest.Disconnect)
 			holder.Links[0].Inject(locktest.Disconnect)
 			locktest.Release(t, held)
 		})
-		_, err := newLock(c.Client, redlock.WithWait(5*time.Second)).Acquire(t.Context())
+		_, err := lock.Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
 }

@@ -20,7 +20,6 @@ type Request struct {
 	FenceIdleTTL time.Duration // how long the fence counter outlives the lease; 0 means forever
 	Timeout      time.Duration // how long a round waits for replies
 	Ticket       *node.Ticket  // nil unless the caller waits
-	IsQueued     func() bool   // if set, reports whether the waiter still wants Ticket; called concurrently
 	Fair         bool          // without a ticket: do not overtake waiters
 	Ranked       bool          // semaphore: choose the slot by the ticket's position rather than at random
 	Replaces     *Detached     // mutex: take the lock over from this claim, or fail

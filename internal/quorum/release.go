@@ -162,10 +162,6 @@ func (rel *nodeRelease) isExpired(now time.Time) bool {
 }
 
 func (rel *nodeRelease) resend() {
-	c := rel.claim
-	base := c.baseReleaseOp(max(0, time.Until(rel.holdUntil)))
-	if !c.held && c.req.IsQueued != nil && c.req.IsQueued() { // the ticket of a waiter that has left would block others
-		base.Ticket = c.req.Ticket
-	}
-	c.engine.nodes[rel.node].Put(&node.Call{Op: c.releaseOp(rel.node, base), Node: rel.node, To: rel})
+	op := rel.claim.releaseOp(rel.node, rel.claim.baseReleaseOp(max(0, time.Until(rel.holdUntil))))
+	rel.claim.engine.nodes[rel.node].Put(&node.Call{Op: op, Node: rel.node, To: rel})
 }

@@ -34,6 +34,7 @@ type localQueue struct {
 	last    quorum.Result // the last result that was not interrupted, if there is one
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
+	splits  int // consecutive split votes
 
 	interrupted   quorum.Result // the first interrupted result after last
 	interruptedAt time.Time     // zero if there is none
@@ -123,10 +124,11 @@ func (w *Waiter) Record(res quorum.Result) {
 	} else if q.interruptedAt.IsZero() {
 		q.interrupted, q.interruptedAt = res, time.Now()
 	}
+	if !res.Interrupted {
+		q.splits = Streak(q.splits, res.Split())
+	}
 	if !res.Unreachable() && !res.Late && !res.Split() {
 		q.taken, q.takenAt = res, time.Now()
-	} else if w.splits > maxQuickRetries { // too many for a hand-off
-		q.takenAt = time.Time{}
 	}
 }
 
@@ -139,7 +141,7 @@ func (w *Waiter) Last(since time.Time) quorum.Result {
 	switch {
 	case !q.interruptedAt.IsZero() && q.interruptedAt.Before(since): // no attempt was decided during the whole wait
 		return q.interrupted
-	case q.last.Split() && !q.takenAt.Before(since):
+	case q.last.Split() && q.splits <= maxQuickRetries && !q.takenAt.Before(since):
 		return q.taken
 	default:
 		return q.last

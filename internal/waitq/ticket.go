@@ -18,12 +18,13 @@ func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
 	if !w.isUnsettled() {
 		return false
 	}
-	ticket := w.ticket
 	if !quorum.HasMajority(w.numbered) {
-		ticket.Number = 0 // first collect the proposals of the other masters
-		w.storeTicket(ctx, ticket)
-		ticket.Number = w.ticket.Number
+		w.storeTicket(ctx, w.ticket) // collects the proposals of the other masters
+		if !quorum.HasMajority(w.numbered) {
+			return false
+		}
 	}
+	ticket := w.ticket
 	ticket.Settled = true
 	res := w.storeTicket(ctx, ticket)
 	w.ticket.Settled = res.Won()
@@ -41,6 +42,9 @@ func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
 }
 
 func (w *Waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
+	if ticket.Fair && !ticket.Settled {
+		ticket.Number = 0 // a master would return it, which would count as its own proposal
+	}
 	w.renewed = time.Now()
 	discard(w.wakeup.poll) // this is a poll
 	res := w.manager.config.Engine.Enqueue(ctx, w.request(ticket))
@@ -75,10 +79,9 @@ func (w *Waiter) forgetNumber() {
 
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *Waiter) dequeue() {
-	// These come first, so that no renewal or rollback restores the ticket.
-	w.leaveBacklog()
-	w.enqueued.Store(false)
+	w.leaveBacklog() // first, so that no renewal restores the ticket
 	w.manager.config.Engine.Dequeue(w.request(w.ticket))
+	w.enqueued = false
 	w.passTurn()
 }
 

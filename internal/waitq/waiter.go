@@ -2,7 +2,6 @@ package waitq
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -32,10 +31,10 @@ type Waiter struct {
 	entry   *backlogEntry // nil unless it is in a backlog
 
 	ticket   node.Ticket
-	enqueued atomic.Bool // masters may have the ticket
-	numbered []bool      // by master: it has proposed a number for the ticket
-	position int         // in the wait queue, from 1; 0: unknown
-	renewed  time.Time   // when the last attempt or heartbeat was sent
+	enqueued bool      // masters may have the ticket
+	numbered []bool    // by master: it has proposed a number for the ticket
+	position int       // in the wait queue, from 1; 0: unknown
+	renewed  time.Time // when the last attempt or heartbeat was sent
 
 	outages, splits int // consecutive attempts without a quorum in time, and with a split vote
 	wasWoken        bool
@@ -55,8 +54,7 @@ func (w *Waiter) Prepare(req *quorum.Request) {
 		}
 	}
 	w.wakeup.reset()
-	w.renewed = time.Now()
-	w.enqueued.Store(true)
+	w.renewed, w.enqueued = time.Now(), true
 	ticket := w.ticket
 	w.ticket.New = false
 	if w.isUnsettled() || w.ticket.Fair && w.outages > 0 { // its old position would block waiters that have a quorum
@@ -64,9 +62,6 @@ func (w *Waiter) Prepare(req *quorum.Request) {
 		w.renewed = time.Time{} // if it is refused, a heartbeat restores that position at once
 	}
 	req.Ticket, req.Ranked = &ticket, ticket.Settled && !w.scattered
-	if ticket.Settled {
-		req.IsQueued = w.enqueued.Load
-	}
 	if e, backlogs := w.entry, &w.manager.backlogs; e != nil {
 		req.OnAdmit = func() { backlogs.unpark(e) } // not earlier, or the ticket could expire at the in-flight limit
 	}
@@ -81,7 +76,7 @@ func (w *Waiter) register() {
 }
 
 // Acquired records that an attempt has won, which removes the ticket.
-func (w *Waiter) Acquired() { w.enqueued.Store(false) }
+func (w *Waiter) Acquired() { w.enqueued = false }
 
 // Refused records that an attempt has failed. It returns the position in the wait queue, from 1, or 0 if it is unknown.
 func (w *Waiter) Refused(res quorum.Result) (position int) {
@@ -112,9 +107,9 @@ func (w *Waiter) Wait(ctx context.Context, res quorum.Result, attempt int) {
 		switch e := w.sleep(ctx, retryAt); {
 		case e == canceled, !time.Now().Before(retryAt):
 			return
-		case !w.enqueued.Load() && e == pollRequested: // a subscription is back, so the outage may be over
+		case !w.enqueued && e == pollRequested: // a subscription is back, so the outage may be over
 			return
-		case !w.enqueued.Load(): // the message was for the ticket that it has removed
+		case !w.enqueued: // the message was for the ticket that it has removed
 			w.wakeup.reset()
 		case e == woken && w.splits > 0: // the competitors may be woken too, and must not collide again
 			retryAt = time.Now().Add(min(time.Until(retryAt), splitDelay(w.splits, res, rand)))
@@ -147,7 +142,7 @@ func (w *Waiter) sleep(ctx context.Context, retryAt time.Time) event {
 	var promoted <-chan time.Duration
 	poll := w.wakeup.poll
 	switch {
-	case !w.enqueued.Load():
+	case !w.enqueued:
 		timer = time.After(drift.TimerDelay(time.Until(retryAt)))
 	case w.park():
 		poll, promoted = nil, w.entry.promoted
@@ -227,7 +222,7 @@ func (w *Waiter) retryDelay(res quorum.Result, attempt int) time.Duration {
 
 // Leave ends the wait, and removes the ticket unless the lock was acquired.
 func (w *Waiter) Leave() {
-	if w.enqueued.Load() {
+	if w.enqueued {
 		w.dequeue()
 	}
 	if w.wakeup != nil {

@@ -225,22 +225,17 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 }
 
 // Each caller reaches the head of the queue too close to its deadline to get a reply.
-// The holder releases, but the votes stay split. No caller lasts long enough to make many attempts of its own.
+// The holder releases, but the waiter's votes stay split for the rest of its wait.
 func TestLocalQueue_TimeoutReportsLastingSplit(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		holder, c := cl.Client(), cl.Client()
-		held := locktest.Acquire(t, holder.Mutex("a", redlock.WithTTL(time.Minute)))
-		lock := c.Mutex("a", redlock.WithWait(2*time.Second))
-		for range 19 {
-			go func() { _, _ = lock.Acquire(t.Context()) }()
-			time.Sleep(100 * ms)
-		}
-		time.AfterFunc(99*ms, func() {
+		held := locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
+		time.AfterFunc(time.Second, func() {
 			c.Links[2].Inject(locktest.Disconnect)
 			holder.Links[0].Inject(locktest.Disconnect)
 			locktest.Release(t, held)
 		})
-		_, err := lock.Acquire(t.Context())
+		_, err := newLock(c.Client, redlock.WithWait(7*time.Second)).Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
 }

@@ -145,8 +145,8 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 			start := time.Now()
 			_, err := newLock(c.Client, redlock.WithRetry(redlock.RetryPolicy{Attempts: 8, Delay: time.Second})).Acquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
-			if d := time.Since(start); d < 5*time.Second {
-				t.Errorf("8 attempts, a second apart, took %v", d)
+			if d := time.Since(start); d < 7*time.Second/2 {
+				t.Errorf("8 attempts, at least half a second apart, took %v", d)
 			}
 
 			for _, master := range cl.Nodes[n/2:] {

@@ -34,7 +34,6 @@ type localQueue struct {
 	last    quorum.Result // the last result that was not interrupted, if there is one
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
-	splits  int // consecutive split votes
 
 	interrupted   quorum.Result // the first interrupted result after last
 	interruptedAt time.Time     // zero if there is none
@@ -124,16 +123,16 @@ func (w *Waiter) Record(res quorum.Result) {
 	} else if q.interruptedAt.IsZero() {
 		q.interrupted, q.interruptedAt = res, time.Now()
 	}
-	if !res.Interrupted {
-		q.splits = Streak(q.splits, res.Split())
-	}
 	if !res.Unreachable() && !res.Late && !res.Split() {
 		q.taken, q.takenAt = res, time.Now()
 	}
 }
 
+// maxEvidenceAge is how long evidence that the lock was taken prevails over split votes.
+const maxEvidenceAge = 5 * time.Second
+
 // Last returns the result to report for a wait that began at since. Another caller may have made that attempt. Votes
-// often split during a hand-off, so a brief split does not override evidence that the lock was taken during the wait.
+// often split during a hand-off, so a split does not override recent evidence from the same wait.
 func (w *Waiter) Last(since time.Time) quorum.Result {
 	q := w.local
 	q.mu.Lock()
@@ -141,7 +140,7 @@ func (w *Waiter) Last(since time.Time) quorum.Result {
 	switch {
 	case !q.interruptedAt.IsZero() && q.interruptedAt.Before(since): // no attempt was decided during the whole wait
 		return q.interrupted
-	case q.last.Split() && q.splits <= maxQuickRetries && !q.takenAt.Before(since):
+	case q.last.Split() && !q.takenAt.Before(since) && time.Since(q.takenAt) < maxEvidenceAge:
 		return q.taken
 	default:
 		return q.last

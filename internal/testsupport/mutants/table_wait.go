@@ -30,7 +30,7 @@ var waitMutants = []mutant{
 		"if left then", "if left and waiter ~= '' then",
 		schedules(500)},
 	{"queue: a timeout names a holder despite a lasting split", waitq + "local.go",
-		" && q.splits <= maxQuickRetries", "",
+		" && time.Since(q.takenAt) < maxEvidenceAge", "",
 		test(redlock, "TestLocalQueue_TimeoutReportsLastingSplit")},
 	{"queue: a minority's proposals settle a number", waitq + "ticket.go",
 		"\t\tif !quorum.HasMajority(w.numbered) {", "\t\tif false {",

@@ -427,6 +427,27 @@ func TestLongLock_LateReleaseRemovesCopies(t *testing.T) {
 	})
 }
 
+// The holder's host is suspended while its release is queued for master 2. Its timers stop, and all clocks advance.
+func TestLongLock_ReleaseAcrossSuspendRemovesCopies(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := new(locktest.FakeClock)
+		holder, other := cl.ClientWithClock(clock), cl.ClientWithClock(clock)
+		l := locktest.Acquire(t, holder.Mutex("a", longTTL))
+		holder.Links[2].Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: 50 * ms} })
+		locktest.Release(t, l)
+		locktest.RestartEmpty(cl.Nodes[0])
+		go func() { _ = locktest.TryUnrelated(t, other) }()
+		synctest.Wait()
+		clock.Advance(30 * time.Second)
+		for _, master := range cl.Nodes {
+			master.ClockStep(30 * time.Second)
+		}
+		time.Sleep(2 * time.Minute)
+		cl.Nodes[1].Stop()
+		locktest.WantTry(t, other.Mutex("a"), nil)
+	})
+}
+
 // The late release arrives while the client closes, and its reply is lost.
 func TestLongLock_UnacknowledgedReleaseRemovesCopies(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -21,7 +21,7 @@ type grant struct {
 	runID  string     // after a restart, the node may have reloaded the lock with an older expiry
 }
 
-// isSlow reports whether a round that began at start needs confirmation.
+// isSlow reports whether a round that began at start may have outlasted a quarantine, and needs confirmation.
 func (e *Engine) isSlow(start drift.Instant) bool {
 	return e.guard.Enabled() && e.clock.Since(start) > e.MaxValidity(node.MaxRoundSpan) // allows for drift
 }

@@ -33,8 +33,7 @@ func (c *Claim) repairNode(i int, op *node.Op, receiver node.Receiver) {
 // reconcileNode brings node i, whose reply to the last acquire was v, in line with the held claim. Unless the node
 // granted the final slot, it removes the ticket and, for a semaphore, sends a repair, which moves any other slot to the
 // final one or frees it. Nodes that refused are repaired too, because callers rarely find a slot with a majority while
-// the nodes disagree on which are free, and so are quarantined ones, which may have copied another slot. The caller
-// holds mu.
+// the nodes disagree on which are free. The caller holds mu.
 func (c *Claim) reconcileNode(i int, v node.Vote) {
 	inDoubt, setters := c.states[i].countSetters()
 	if v.Verdict == node.Granted && v.Slot == c.slot {
@@ -43,7 +42,8 @@ func (c *Claim) reconcileNode(i int, v node.Vote) {
 		}
 		return
 	}
-	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused || v.Reason == node.Quarantined) {
+	mayHaveCopy := v.Reason == node.Quarantined && c.engine.guard.IsLong(c.req.TTL) // of a slot that was not final
+	if c.primitive == node.Semaphore && !c.released && (setters > 0 || v.Verdict == node.Refused || mayHaveCopy) {
 		slotRepair{c, slotRepairRetries}.send(i)
 	}
 	c.removeTicket(i)

@@ -17,7 +17,7 @@ for i = 1, names do
   if ends then
     redis.call('ZREM', index, grantEntry(key, former))
   end
-  if ends and granted then -- otherwise the hold is gone, and ForceRelease could not find its entry
+  if ends and granted then -- otherwise the lease is not here, and ForceRelease could not find its entry
     retain(index, grantEntry(key, mode), now, math.max(0, ends - now))
   end
   if granted and ttl > 0 then

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -341,6 +342,23 @@ func TestLongLock_DowngradeOvertakesCopy(t *testing.T) {
 		cl.RollingRestart(2, 0)
 		locktest.WantTry(t, rival.Reader(), nil)
 		locktest.WantTry(t, rival.Writer(), redlock.ErrNotAcquired)
+	})
+}
+
+// The quarantine cannot be resolved, so whatever each attempt left there would accumulate.
+func TestLongLock_AbstentionStoresNothing(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		for _, link := range c.Links[:2] { // unsent calls need no rollback
+			link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: time.Minute} })
+		}
+		locktest.RestartEmpty(cl.Nodes[2])
+		locktest.WantTry(t, c.RWMutex("a", longTTL).Reader(), redlock.ErrNoQuorum)
+		if keys := cl.Nodes[2].Keys(); slices.Contains(keys, node.NewRestartGuard("lock", 0).Released) {
+			t.Errorf("master 2 has %q", keys)
+		}
+		c.Inject(nil)
+		time.Sleep(10 * time.Minute) // until the queued calls have ended
 	})
 }
 

@@ -4,10 +4,10 @@ local reply = step(KEYS, stepArgs)
 local now = clock()
 local granted = type(reply) == 'number' or reply[1] == CODE_GRANTED
 local final = mode ~= 'W' and mode ~= '-1' -- a reader stays a reader, and a final slot does not change
+if not granted and (mode == '-1' or reply[1] == CODE_QUARANTINED) then -- a failed acquire
+  return reply
+end
 if mode == '-1' then
-  if not granted then
-    return reply
-  end
   mode = reply[3]
 end
 

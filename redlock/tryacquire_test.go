@@ -420,6 +420,23 @@ func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 	}
 }
 
+// The deadline passes during a retry, or between two. Either way, a quorum has voted.
+func TestTry_DeadlineReportsSplitVote(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+		locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
+		c := cl.Client()
+		c.Inject(locktest.Latency(10 * ms))
+		for timeout := 15 * ms; timeout < 70*ms; timeout += 5 * ms {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			_, err := c.Mutex("a").TryAcquire(ctx)
+			cancel()
+			locktest.WantErr(t, err, redlock.ErrUndecided, redlock.ErrNoQuorum)
+			time.Sleep(locktest.NodeTimeout) // until the rollback has ended
+		}
+	})
+}
+
 func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)

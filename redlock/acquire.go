@@ -72,6 +72,11 @@ func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Wa
 		first := res
 		if lease, res, err = ls.attemptOnce(waitCtx, c, w); res.Interrupted {
 			res.Votes = first.Votes // they name the cause
+			if w == nil {
+				c.decided = first
+			} else {
+				w.Record(first)
+			}
 		}
 	}
 	if lease != nil || err != nil || !res.QuarantineEndsSoon() {
@@ -166,6 +171,7 @@ type acquireCall struct {
 	waiting  bool             // the WaitEvent was emitted
 	position int              // initial queue position; 0 if unknown or it did not wait
 	replaces *quorum.Detached // nil unless the call is Resume
+	decided  quorum.Result    // for a try, the last attempt that was not interrupted
 	endCall  func(l *Lease, err error)
 }
 

@@ -27,7 +27,6 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
 	var deadline, retriedAt time.Time
-	var previous quorum.Result
 	limit := c.began.Add(maxContestedTimeouts * ls.config.timeout)
 	seen, prolonged := holderSet{}, false
 	for attempt := 1; ; attempt++ {
@@ -36,7 +35,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 		case lease != nil || err != nil:
 			return lease, err
 		case res.Interrupted && attempt > 1:
-			return nil, ls.interruptedError(ctx, ctx, previous)
+			return nil, ls.interruptedError(ctx, ctx, c.decided)
 		case res.Interrupted:
 			return nil, ls.interruptedError(ctx, ctx, res)
 		case ls.isFinal(res, seen):
@@ -59,7 +58,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 		if !ls.client.sleep(ctx, delay) {
 			return nil, ls.interruptedError(ctx, ctx, res)
 		}
-		retriedAt, previous = time.Now(), res
+		retriedAt, c.decided = time.Now(), res
 	}
 }
 

@@ -437,6 +437,27 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 	})
 }
 
+// A split vote is followed by an outage, and the deadline passes while that attempt is repeated on new connections.
+func TestAcquire_DeadlineDuringReconnectReportsOutage(t *testing.T) {
+	for _, acquire := range []func(*redlock.Mutex, context.Context) (*redlock.Lease, error){
+		(*redlock.Mutex).Acquire, (*redlock.Mutex).TryAcquire,
+	} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+			locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
+			c := cl.Client()
+			time.AfterFunc(time.Microsecond, func() {
+				c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, Reused: true} })
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout*3/2)
+			defer cancel()
+			_, err := acquire(c.Mutex("a"), ctx)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, context.DeadlineExceeded)
+		})
+	}
+}
+
 func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)

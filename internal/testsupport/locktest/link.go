@@ -77,6 +77,9 @@ func (l *Link) Put(c *node.Call) {
 	if injector != nil {
 		f = injector(c.Op)
 	}
+	if f.Reused {
+		c.MarkReused()
+	}
 	switch {
 	case f.Vote != nil:
 		if f.Vote.Delivery == node.Unsent || c.Send() {
@@ -97,6 +100,9 @@ func (l *Link) Put(c *node.Call) {
 		l.Node.Put(c)
 	}
 }
+
+// Reconnect implements [node.Reconnector]. A link has no connection to replace.
+func (l *Link) Reconnect() {}
 
 func (l *Link) deliver(c *node.Call, after time.Duration) {
 	if after == 0 {
@@ -132,6 +138,7 @@ type Fault struct {
 	Delay     time.Duration // send now, deliver after this time
 	Queue     time.Duration // keep the call unsent for this time
 	Late      time.Duration // like Delay, but also drop the reply
+	Reused    bool          // the connection is old, so a failure may mean that it is stale
 }
 
 // Injector chooses the fault for an operation.

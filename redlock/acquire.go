@@ -57,7 +57,7 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 		}
 	}
 	last := w.Last(c.began)
-	failure := ls.interruptedError(ctx, waitCtx, last)
+	failure := ls.interruptedError(ctx, waitCtx, last, errorClass(last))
 	if errors.Is(waitCtx.Err(), context.DeadlineExceeded) && ls.blockedBy(allLeases(ctx), last.Votes) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
 	}
@@ -72,21 +72,33 @@ func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Wa
 		first := res
 		if lease, res, err = ls.attemptOnce(waitCtx, c, w); res.Interrupted {
 			res.Votes = first.Votes // they name the cause
-			if w == nil {
-				c.decided = first
-			} else {
-				w.Record(first)
-			}
+			c.recordOutage(waitCtx, w, first)
 		}
 	}
 	if lease != nil || err != nil || !res.QuarantineEndsSoon() {
 		return lease, res, err
 	}
-	if !ls.client.engine.AwaitQuarantine(waitCtx, ls.config.timeout) || ls.client.isClosed() {
-		res.Interrupted = true // the masters would have voted soon, so this is no outage
-		return nil, res, nil
+	first := res
+	if ls.client.engine.AwaitQuarantine(waitCtx, ls.config.timeout) && !ls.client.isClosed() {
+		lease, res, err = ls.attemptOnce(waitCtx, c, w)
+	} else {
+		res.Interrupted = true // the masters would have voted soon, so a canceled call reports no outage
 	}
-	return ls.attemptOnce(waitCtx, c, w)
+	if res.Interrupted {
+		c.recordOutage(waitCtx, w, first)
+	}
+	return lease, res, err
+}
+
+// recordOutage makes res the result to report, if the wait has timed out while that attempt was being repeated (I7).
+func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res quorum.Result) {
+	switch {
+	case res.Interrupted, !errors.Is(waitCtx.Err(), context.DeadlineExceeded):
+	case w == nil:
+		c.decided = res
+	default:
+		w.Record(res)
+	}
 }
 
 // attemptOnce makes an attempt with a new holder ID.
@@ -139,10 +151,10 @@ func (ls *lockSpec) attemptError(res quorum.Result, more ...error) error {
 	return e
 }
 
-// interruptedError returns the error of a wait that was ended by Shutdown, ctx or WithWait. Its class and votes come
-// from res, the last decided attempt. If the wait timed out before any decision, the masters were too slow, and their
-// replies so far give the class. A call that was canceled before any decision has no class.
-func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Result) *Error {
+// interruptedError returns the error of a wait that was ended by Shutdown, ctx or WithWait. class describes res, the
+// last decided attempt. If the wait timed out before any decision, the masters were too slow, and res has their
+// replies so far. A call that was canceled before any decision has no class.
+func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Result, class error) *Error {
 	var cause []error
 	switch {
 	case ls.client.isClosed():
@@ -153,7 +165,7 @@ func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Re
 		cause = []error{ErrWaitExpired}
 	}
 	if !res.Interrupted || errors.Is(waitCtx.Err(), context.DeadlineExceeded) {
-		cause = append(cause, errorClass(res))
+		cause = append(cause, class)
 	}
 	return ls.acquireError(res.Votes, cause...)
 }

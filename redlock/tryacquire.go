@@ -34,10 +34,10 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 		switch {
 		case lease != nil || err != nil:
 			return lease, err
-		case res.Interrupted && attempt > 1:
-			return nil, ls.interruptedError(ctx, ctx, c.decided)
+		case res.Interrupted && c.decided.Votes != nil:
+			return nil, ls.interruptedTryError(ctx, c.decided)
 		case res.Interrupted:
-			return nil, ls.interruptedError(ctx, ctx, res)
+			return nil, ls.interruptedTryError(ctx, res)
 		case ls.isFinal(res, seen):
 			return nil, ls.attemptError(res)
 		case attempt == 1:
@@ -56,7 +56,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			return nil, ls.tryTimeoutError(res)
 		}
 		if !ls.client.sleep(ctx, delay) {
-			return nil, ls.interruptedError(ctx, ctx, res)
+			return nil, ls.interruptedTryError(ctx, res)
 		}
 		retriedAt, c.decided = time.Now(), res
 	}
@@ -84,6 +84,15 @@ func (s holderSet) add(votes []node.Vote) (contested bool) {
 		s[holder] = true
 	}
 	return len(competitors) > 0 && winnable >= quorum.Size(len(votes))
+}
+
+// interruptedTryError returns the error of a try that Shutdown or ctx has ended. Its last attempt cannot show that the
+// lock is taken, or it would have been final.
+func (ls *lockSpec) interruptedTryError(ctx context.Context, last quorum.Result) error {
+	if last.Unreachable() {
+		return ls.interruptedError(ctx, ctx, last, ErrNoQuorum)
+	}
+	return ls.interruptedError(ctx, ctx, last, ErrUndecided)
 }
 
 // tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence

@@ -437,24 +437,54 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 	})
 }
 
-// A split vote is followed by an outage, and the deadline passes while that attempt is repeated on new connections.
-func TestAcquire_DeadlineDuringReconnectReportsOutage(t *testing.T) {
-	for _, acquire := range []func(*redlock.Mutex, context.Context) (*redlock.Lease, error){
-		(*redlock.Mutex).Acquire, (*redlock.Mutex).TryAcquire,
+// A competing attempt and the ticket of a waiter that has left add up to a majority, but are no evidence yet.
+func TestTry_DeadlineReportsInconclusiveVotes(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithFair(true))
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+		c.Links[1].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Ahead}))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
+		defer cancel()
+		_, err := c.Mutex("a").TryAcquire(ctx)
+		locktest.WantErr(t, err, redlock.ErrUndecided)
+		locktest.WantErr(t, err, context.DeadlineExceeded)
+	})
+}
+
+// A split vote is followed by an outage, and the deadline passes while that attempt is repeated.
+func TestAcquire_DeadlineDuringRepeatReportsOutage(t *testing.T) {
+	abstention := node.Vote{Reason: node.Quarantined, Unresolved: true, VotesSoon: true, Err: errors.New("quarantined")}
+	for cause, outage := range map[string]struct {
+		acquires locktest.Fault
+		timeout  time.Duration
+	}{
+		"stale connections": {locktest.Fault{DropReply: true, Reused: true}, locktest.NodeTimeout * 3 / 2},
+		"quarantine":        {locktest.Fault{Vote: &abstention}, locktest.NodeTimeout / 2},
 	} {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-			locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
-			c := cl.Client()
-			time.AfterFunc(time.Microsecond, func() {
-				c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, Reused: true} })
+		for method, acquire := range map[string]func(*redlock.Mutex, context.Context) (*redlock.Lease, error){
+			"Acquire": (*redlock.Mutex).Acquire, "TryAcquire": (*redlock.Mutex).TryAcquire,
+		} {
+			t.Run(cause+"/"+method, func(t *testing.T) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+					locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
+					c := cl.Client()
+					time.AfterFunc(time.Microsecond, func() {
+						c.Inject(func(op *node.Op) locktest.Fault {
+							if op.Kind == node.Acquire {
+								return outage.acquires
+							}
+							return locktest.DropReply(op)
+						})
+					})
+					ctx, cancel := context.WithTimeout(t.Context(), outage.timeout)
+					defer cancel()
+					_, err := acquire(c.Mutex("a"), ctx)
+					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+					locktest.WantErr(t, err, context.DeadlineExceeded)
+				})
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout*3/2)
-			defer cancel()
-			_, err := acquire(c.Mutex("a"), ctx)
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
-			locktest.WantErr(t, err, context.DeadlineExceeded)
-		})
+		}
 	}
 }
 

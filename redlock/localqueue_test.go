@@ -210,6 +210,26 @@ func TestLocalQueue_TimeoutIgnoresOutdatedResult(t *testing.T) {
 	})
 }
 
+// The first attempt that times out has a quorum of votes, and none of the later ones has.
+func TestLocalQueue_TimeoutReportsLatestRound(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], redlock.WithTTL(time.Hour)) // on masters 0 and 1
+		m := cl.Client().Mutex("a", redlock.WithWait(50*ms))
+		time.AfterFunc(45*ms, cl.Nodes[1].Freeze)
+		time.AfterFunc(75*ms, func() { cl.Nodes[0].Freeze(); cl.Nodes[2].Freeze() })
+		var callers sync.WaitGroup
+		for i := range 20 {
+			callers.Go(func() {
+				if _, err := m.Acquire(t.Context()); i > 10 {
+					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+				}
+			})
+			time.Sleep(20 * ms)
+		}
+		callers.Wait()
+	})
+}
+
 // I7: the first caller holds the lock. The second times out after an attempt, the third without one.
 func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -35,8 +35,8 @@ type localQueue struct {
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
 
-	interrupted   quorum.Result // the first interrupted result after last
-	interruptedAt time.Time     // zero if there is none
+	interrupted   quorum.Result // the latest interrupted result after last
+	interruptedAt time.Time     // of the first one; zero if there is none
 }
 
 func newLocalQueue(key localKey) *localQueue {
@@ -118,10 +118,13 @@ func (w *Waiter) Record(res quorum.Result) {
 	q := w.local
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !res.Interrupted || q.last.Interrupted {
+	switch {
+	case !res.Interrupted || q.last.Interrupted:
 		q.last, q.interruptedAt = res, time.Time{}
-	} else if q.interruptedAt.IsZero() {
+	case q.interruptedAt.IsZero():
 		q.interrupted, q.interruptedAt = res, time.Now()
+	default:
+		q.interrupted = res
 	}
 	if !res.Unreachable() && !res.Late && !res.Split() {
 		q.taken, q.takenAt = res, time.Now()

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -34,7 +35,7 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 		switch {
 		case lease != nil || err != nil:
 			return lease, err
-		case res.Interrupted && c.decided.Votes != nil:
+		case res.Interrupted && c.decided.Votes != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return nil, ls.interruptedTryError(ctx, c.decided)
 		case res.Interrupted:
 			return nil, ls.interruptedTryError(ctx, res)

@@ -2,6 +2,7 @@ package waitq
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -35,7 +36,7 @@ type localQueue struct {
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
 
-	interrupted   quorum.Result // the latest interrupted result after last
+	interrupted   quorum.Result // the latest attempt that timed out after last
 	interruptedAt time.Time     // of the first one; zero if there is none
 }
 
@@ -113,14 +114,15 @@ func (w *Waiter) passTurn() {
 	}
 }
 
-// Record stores the result of an attempt for [Waiter.Last].
-func (w *Waiter) Record(res quorum.Result) {
+// Record stores the result of an attempt for [Waiter.Last]. ctx is that of the attempt.
+func (w *Waiter) Record(ctx context.Context, res quorum.Result) {
 	q := w.local
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case !res.Interrupted || q.last.Interrupted:
 		q.last, q.interruptedAt = res, time.Time{}
+	case !errors.Is(ctx.Err(), context.DeadlineExceeded): // a cancellation says nothing about the masters
 	case q.interruptedAt.IsZero():
 		q.interrupted, q.interruptedAt = res, time.Now()
 	default:

@@ -42,7 +42,7 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 		if lease != nil || err != nil {
 			return lease, err
 		}
-		w.Record(waitCtx, res)
+		w.Record(res)
 		switch {
 		case res.Interrupted: // canceled or closed, so TakeTurn ends the loop
 		case isPermanent(res):
@@ -97,7 +97,7 @@ func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res
 	case w == nil:
 		c.decided = res
 	default:
-		w.Record(waitCtx, res)
+		w.Record(res)
 	}
 }
 
@@ -122,7 +122,7 @@ func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *wait
 		return nil, res, nil
 	}
 	if w != nil {
-		w.Record(waitCtx, res) // now, for callers that give up during the fence check
+		w.Record(res) // now, for callers that give up during the fence check
 	}
 	if err := ls.fenceClaim(waitCtx, claim, &res); err != nil {
 		return nil, res, err

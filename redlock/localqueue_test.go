@@ -230,26 +230,6 @@ func TestLocalQueue_TimeoutReportsLatestRound(t *testing.T) {
 	})
 }
 
-// A canceled attempt says nothing about the masters, so the last caller reports the one before.
-func TestLocalQueue_TimeoutIgnoresCanceledAttempt(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Hold(t, cl)
-		c := cl.Client()
-		c.Inject(locktest.Latency(20 * ms))
-		ctx, cancel := context.WithCancel(t.Context())
-		go func() { _, _ = c.Mutex("a").Acquire(ctx) }()
-		time.Sleep(ms)
-		go func() { _, _ = c.Mutex("a").Acquire(t.Context()) }()
-		for len(c.Sent(node.Acquire)) < 2 {
-			time.Sleep(ms)
-		}
-		cancel()
-		time.Sleep(ms)
-		_, err := c.Mutex("a", redlock.WithWait(10*ms)).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-	})
-}
-
 // I7: the first caller holds the lock. The second times out after an attempt, the third without one.
 func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -2,7 +2,6 @@ package waitq
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -36,7 +35,7 @@ type localQueue struct {
 	taken   quorum.Result // the last result that showed a holder or a waiter ahead
 	takenAt time.Time
 
-	interrupted   quorum.Result // the latest attempt that timed out after last
+	interrupted   quorum.Result // the latest interrupted result after last
 	interruptedAt time.Time     // of the first one; zero if there is none
 }
 
@@ -114,15 +113,14 @@ func (w *Waiter) passTurn() {
 	}
 }
 
-// Record stores the result of an attempt for [Waiter.Last]. ctx is that of the attempt.
-func (w *Waiter) Record(ctx context.Context, res quorum.Result) {
+// Record stores the result of an attempt for [Waiter.Last].
+func (w *Waiter) Record(res quorum.Result) {
 	q := w.local
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case !res.Interrupted || q.last.Interrupted:
 		q.last, q.interruptedAt = res, time.Time{}
-	case !errors.Is(ctx.Err(), context.DeadlineExceeded): // a cancellation says nothing about the masters
 	case q.interruptedAt.IsZero():
 		q.interrupted, q.interruptedAt = res, time.Now()
 	default:

@@ -90,17 +90,6 @@ func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Wa
 	return lease, res, err
 }
 
-// recordOutage makes res the result to report, if the wait has timed out while that attempt was being repeated (I7).
-func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res quorum.Result) {
-	switch {
-	case res.Interrupted, !errors.Is(waitCtx.Err(), context.DeadlineExceeded):
-	case w == nil:
-		c.decided = res
-	default:
-		w.Record(res)
-	}
-}
-
 // attemptOnce makes an attempt with a new holder ID.
 func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *waitq.Waiter) (*Lease, quorum.Result, error) {
 	holder, err := uuid.NewV7() // the time and 62 random bits from crypto/rand
@@ -196,6 +185,17 @@ func (ls *lockSpec) beginAcquire(ctx context.Context, method string) acquireCall
 		c.ctx = ls.client.observers.captureValues(ctx)
 	}
 	return c
+}
+
+// recordOutage makes res the result to report, if the wait has timed out while that attempt was being repeated (I7).
+func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res quorum.Result) {
+	switch {
+	case res.Interrupted, !errors.Is(waitCtx.Err(), context.DeadlineExceeded):
+	case w == nil:
+		c.decided = res
+	default:
+		w.Record(res)
+	}
 }
 
 // end completes the call hook and emits a failure. Lease.register has already emitted a success.

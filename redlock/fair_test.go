@@ -514,11 +514,11 @@ func TestFair_NewCallersDoNotDelayWaiter(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var callers sync.WaitGroup
-		for _, c := range []*locktest.Client{busy, cl.Client()} {
+		for i, c := range []*locktest.Client{busy, cl.Client()} {
 			callers.Go(func() {
 				defer cancel()
-				if _, err := c.Mutex("a", fair).Acquire(ctx); err == nil && c != busy {
-					t.Error("the second waiter got the lock first")
+				if _, err := c.Mutex("a", fair).Acquire(ctx); (err == nil) != (c == busy) {
+					t.Errorf("only the first waiter should get the lock, but waiter %d returned %v", i+1, err)
 				}
 			})
 			time.Sleep(time.Second)

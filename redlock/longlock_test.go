@@ -145,22 +145,13 @@ func TestLongLock_ReleaseOvertakesCopy(t *testing.T) {
 	for kind, newLock := range locktest.ExclusiveKinds {
 		t.Run(kind, func(t *testing.T) {
 			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				holder, c := cl.Client(), cl.Client()
+				holder := cl.Client()
 				holder.Inject(locktest.Only(node.Check, locktest.Disconnect))
 				l := locktest.Acquire(t, newLock(holder.Client, longTTL))
-				c.Links[1].Inject(func(op *node.Op) locktest.Fault {
-					if op.Kind == node.CopyLong && len(op.Page.Entries) > 0 {
-						go func() { _ = l.Release(t.Context()) }()
-						return locktest.Fault{Delay: locktest.NodeTimeout / 2}
-					}
-					return locktest.Fault{}
-				})
-				locktest.RestartEmpty(cl.Nodes[1])
-				locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-				time.Sleep(15 * time.Second)
+				restartAndCopy(t, cl, func() {}, func() { _ = l.Release(t.Context()) })
 				locktest.WantEnded(t, l, redlock.ErrReleased)
 				cl.Nodes[0].Stop()
-				locktest.WantTry(t, newLock(c.Client), nil)
+				locktest.WantTry(t, newLock(cl.Client().Client), nil)
 			})
 		})
 	}

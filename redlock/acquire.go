@@ -71,7 +71,7 @@ func (ls *lockSpec) attempt(waitCtx context.Context, c *acquireCall, w *waitq.Wa
 	if ls.client.engine.Reconnect(res) {
 		first := res
 		if lease, res, err = ls.attemptOnce(waitCtx, c, w); res.Interrupted {
-			res.Votes = first.Votes // they name the cause
+			res.Tally, res.Votes = first.Tally, first.Votes // they name the cause
 			c.recordOutage(waitCtx, w, first)
 		}
 	}

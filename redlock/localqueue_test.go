@@ -193,20 +193,10 @@ func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
 func TestLocalQueue_TimeoutIgnoresOutdatedResult(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Hold(t, cl)
-		m := cl.Client().Mutex("a", redlock.WithWait(80*ms))
-		var callers sync.WaitGroup
-		for i := range 10 {
-			callers.Go(func() {
-				if _, err := m.Acquire(t.Context()); i > 5 {
-					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
-				}
-			})
-			time.Sleep(30 * ms)
-			for _, n := range cl.Nodes {
-				n.Freeze()
-			}
+		for _, n := range cl.Nodes {
+			time.AfterFunc(25*ms, n.Freeze)
 		}
-		callers.Wait()
+		wantLastingOutage(t, cl.Client().Mutex("a", redlock.WithWait(80*ms)))
 	})
 }
 
@@ -214,20 +204,25 @@ func TestLocalQueue_TimeoutIgnoresOutdatedResult(t *testing.T) {
 func TestLocalQueue_TimeoutReportsLatestRound(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.AcquireBareQuorum(locktest.ExclusiveKinds["mutex"], redlock.WithTTL(time.Hour)) // on masters 0 and 1
-		m := cl.Client().Mutex("a", redlock.WithWait(50*ms))
 		time.AfterFunc(45*ms, cl.Nodes[1].Freeze)
 		time.AfterFunc(75*ms, func() { cl.Nodes[0].Freeze(); cl.Nodes[2].Freeze() })
-		var callers sync.WaitGroup
-		for i := range 20 {
-			callers.Go(func() {
-				if _, err := m.Acquire(t.Context()); i > 10 {
-					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
-				}
-			})
-			time.Sleep(20 * ms)
-		}
-		callers.Wait()
+		wantLastingOutage(t, cl.Client().Mutex("a", redlock.WithWait(50*ms)))
 	})
+}
+
+// wantLastingOutage calls Acquire every 20 ms, and checks that the calls after the first 200 ms report an outage.
+func wantLastingOutage(t *testing.T, m *redlock.Mutex) {
+	t.Helper()
+	var callers sync.WaitGroup
+	for i := range 20 {
+		callers.Go(func() {
+			if _, err := m.Acquire(t.Context()); i > 10 {
+				locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			}
+		})
+		time.Sleep(20 * ms)
+	}
+	callers.Wait()
 }
 
 // I7: the first caller holds the lock. The second times out after an attempt, the third without one.
@@ -244,7 +239,6 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 	})
 }
 
-// Each caller reaches the head of the queue too close to its deadline to get a reply.
 // The holder releases, but the waiter's votes stay split for the rest of its wait.
 func TestLocalQueue_TimeoutReportsLastingSplit(t *testing.T) {
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -260,6 +254,21 @@ func TestLocalQueue_TimeoutReportsLastingSplit(t *testing.T) {
 	})
 }
 
+// The two nearest masters refuse for different holders, one of which is a leftover. Only the third vote shows a holder.
+func TestLocalQueue_TimeoutReportsHolderDespiteLeftover(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		previous := cl.Client()
+		leftover := locktest.Acquire(t, newLock(previous.Client, redlock.WithTTL(time.Minute)))
+		previous.Links[0].Inject(locktest.Disconnect)
+		locktest.Release(t, leftover)
+		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+		cl.Nodes[2].Delay(5 * ms)
+		_, err := newLock(cl.Client().Client, redlock.WithWait(7*time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+	})
+}
+
+// Each caller reaches the head of the queue too close to its deadline to get a reply.
 func TestLocalQueue_TimeoutNamesHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Acquire(t, cl.Client(redlock.WithLabel("web-3")).Mutex("a", redlock.WithTTL(time.Hour)))

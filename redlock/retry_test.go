@@ -158,6 +158,18 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 	}
 }
 
+// A failed master counts as evidence of a minimum hold, but not as a vote.
+func TestRetry_MinHoldOnHalfIsNoQuorum(t *testing.T) {
+	locktest.Run(t, 4, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("a", redlock.WithMinHold(time.Minute))))
+		c.Links[2].Inject(locktest.Disconnect)
+		c.Links[3].Inject(locktest.DropReply)
+		_, err := c.Mutex("a", redlock.WithWait(time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+	})
+}
+
 // Three of four masters have the lock, including the slowest.
 func TestRetry_AwaitsMajorityOfRefusals(t *testing.T) {
 	locktest.RunEachKind(t, 4, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {

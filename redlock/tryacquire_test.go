@@ -437,6 +437,20 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 	})
 }
 
+func TestTry_CancelDuringRetryHasNoClass(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+		locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
+		c := cl.Client()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		time.AfterFunc(time.Microsecond, func() { c.Inject(locktest.Only(node.Acquire, locktest.DropReply)) })
+		time.AfterFunc(locktest.NodeTimeout/2, cancel)
+		_, err := c.Mutex("a").TryAcquire(ctx)
+		locktest.WantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	})
+}
+
 // A competing attempt and the ticket of a waiter that has left add up to a majority, but are no evidence yet.
 func TestTry_DeadlineReportsInconclusiveVotes(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -68,10 +68,8 @@ func (r *round) lacksEvidence() bool {
 	switch {
 	case r.acquire == nil, r.tally.Outcome() != Lost, r.tally.Unreachable():
 		return false
-	case 2*r.tally.refused == len(r.calls):
-		return true // enough to lose, but not a majority
-	case r.acquire.Ticket != nil && !r.acquire.Ticket.New:
-		return false // a waiter retries either way
+	case !r.tally.quorumVoted():
+		return true // half of the nodes have refused, which may still be an outage
 	}
 	votes := r.votes(ErrNotAwaited)
 	if r.acquire.Ticket != nil || r.acquire.Primitive == node.Semaphore { // see mayHaveLastSlot

@@ -9,8 +9,12 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 )
 
-// suspendCheck is how often a non-empty scheduler checks for system suspend, during which timers stop.
-const suspendCheck = 100 * time.Millisecond
+const (
+	// suspendCheck is how often a non-empty scheduler checks for system suspend, during which timers stop.
+	suspendCheck = 100 * time.Millisecond
+	// maxLag is how far the timers may fall behind the clock. The drift allowance of a lease covers it.
+	maxLag = time.Millisecond
+)
 
 // Entry is the position of a value in a [Scheduler]. It can be a field of the value, which saves an allocation.
 type Entry[T any] struct {
@@ -37,6 +41,7 @@ type Scheduler[T any] struct {
 	lastClock drift.Instant // the last firing, or slightly earlier, by clock
 	lastTimer time.Time     // the same by the runtime's timers
 	gap       time.Duration // between the last two firings
+	lag       time.Duration // how far the timers have fallen behind the clock since all entries were last checked
 }
 
 // New returns a scheduler that calls onDue, which must not block and should move or remove the entry. After a suspend
@@ -125,9 +130,10 @@ func (s *Scheduler[T]) collectDue() []T {
 	defer s.mu.Unlock()
 	now, seen := time.Now(), s.clock.Now() // read both first, so that a suspend here is detected now or next time
 	s.gap = s.clock.Since(s.lastClock)
-	suspended := s.gap-now.Sub(s.lastTimer) > suspendCheck/2
+	s.lag += max(0, s.gap-now.Sub(s.lastTimer))
 	s.lastClock, s.lastTimer = seen, now
-	if suspended {
+	if s.lag > maxLag {
+		s.lag = 0
 		return s.entries.values()
 	}
 	var due []T

@@ -73,6 +73,18 @@ func TestScheduler_FiresAllAfterSuspend(t *testing.T) {
 	})
 }
 
+func TestScheduler_AddsUpShortSuspends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture()
+		time.Sleep(50 * time.Millisecond) // between two checks
+		for range 2 {
+			time.Sleep(100 * time.Millisecond)
+			f.clock.suspended.Add(int64(600 * time.Microsecond))
+		}
+		f.expect(t, 0, 50*time.Millisecond)
+	})
+}
+
 func TestScheduler_CloseRejectsOnlyNewEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()

@@ -22,7 +22,7 @@ func WithFence(g fencing.Guard) Option {
 }
 
 // fenceClaim registers the claim's token with the guard, if any, and deducts the time taken from res.Remaining. On
-// error it has rolled the claim back.
+// error, or if the guard panics, it has rolled the claim back.
 func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
 	if ls.config.fence == nil {
 		return nil
@@ -40,11 +40,12 @@ func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *qu
 			aborted <- true
 		}
 	}()
+	fenced := false
 	defer func() {
 		close(checked)
 		if <-aborted {
 			err = ls.acquireError(nil, ErrClosed)
-		} else if err != nil {
+		} else if !fenced {
 			claim.ReleaseAsync(0)
 		}
 	}()
@@ -54,6 +55,7 @@ func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *qu
 	if res.Remaining = res.Validity - ls.client.clock.Since(res.Start); res.Remaining <= 0 {
 		return ls.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, ls})
 	}
+	fenced = true
 	return nil
 }
 

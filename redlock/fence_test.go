@@ -81,6 +81,19 @@ func TestFence_RejectedLeaseIsReleased(t *testing.T) {
 	}
 }
 
+func TestFence_PanicReleasesLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { panic("guard") })
+		defer func() {
+			if r := recover(); r != "guard" {
+				t.Errorf("recovered %v, want the guard's panic", r)
+			}
+			cl.WantFree()
+		}()
+		_, _ = cl.Client().Mutex("a", redlock.WithFence(guard)).Acquire(t.Context())
+	})
+}
+
 func TestFence_InvalidForSharedLocks(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithFence(fencing.NewMemoryGuard()))

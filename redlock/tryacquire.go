@@ -48,13 +48,14 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			extra := min(2*max(ls.config.timeout, res.RoundTrip), time.Until(limit))
 			deadline, prolonged = time.Now().Add(extra), true
 		}
+		_, queued := quorum.Conclusive(res.Votes, ls.primitive, seen)
 		until := deadline
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
 			until = limit
 		}
 		delay := min(waitq.TryDelay(attempt, res, ls.client.config.rand), time.Until(until)-res.RoundTrip)
 		if delay <= 0 {
-			return nil, ls.tryTimeoutError(res)
+			return nil, ls.tryTimeoutError(res, queued)
 		}
 		if !ls.client.sleep(ctx, delay) {
 			return nil, ls.interruptedTryError(ctx, res)
@@ -96,10 +97,10 @@ func (ls *lockSpec) interruptedTryError(ctx context.Context, last quorum.Result)
 	return ls.interruptedError(ctx, ctx, last, ErrUndecided)
 }
 
-// tryTimeoutError returns the error of a try whose last attempt was not final. A reservation that persists is evidence
-// of waiters; anything else is undecided.
-func (ls *lockSpec) tryTimeoutError(last quorum.Result) error {
-	if ls.isFair() {
+// tryTimeoutError returns the error of a try whose last attempt was not final. It is undecided unless a majority still
+// refused for waiters, as queued reports.
+func (ls *lockSpec) tryTimeoutError(last quorum.Result, queued bool) error {
+	if !queued {
 		return ls.acquireError(last.Votes, ErrUndecided)
 	}
 	return ls.attemptError(last)

@@ -465,6 +465,18 @@ func TestTry_DeadlineReportsInconclusiveVotes(t *testing.T) {
 	})
 }
 
+// Every attempt meets a reservation on one master, and a new competitor on another.
+func TestTry_ExhaustedRetriesReportInconclusiveVotes(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[0].Inject(locktest.Only(node.Acquire, locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Ahead})))
+		c.Links[1].Inject(locktest.Only(node.Acquire, func(op *node.Op) locktest.Fault {
+			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival of " + op.Holder}}
+		}))
+		locktest.WantTry(t, c.Mutex("a"), redlock.ErrUndecided)
+	})
+}
+
 // A split vote is followed by an outage, and the deadline passes while that attempt is repeated.
 func TestAcquire_DeadlineDuringRepeatReportsOutage(t *testing.T) {
 	abstention := node.Vote{Reason: node.Quarantined, Unresolved: true, VotesSoon: true, Err: errors.New("quarantined")}

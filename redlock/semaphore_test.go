@@ -620,3 +620,27 @@ func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker 
 	}
 	wg.Wait()
 }
+
+// The masters grant different slots. Three refuse the first that the waiter then requests, each for another competitor.
+func TestSemaphore_WaiterSkipsSlowMasterForLostSlot(t *testing.T) {
+	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		for i, link := range c.Links[:3] {
+			votes := []node.Vote{
+				{Verdict: node.Granted, Slot: i},
+				{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint("rival", i)},
+			}
+			link.Inject(locktest.Only(node.Acquire, func(*node.Op) (f locktest.Fault) {
+				if len(votes) > 0 {
+					f.Vote, votes = &votes[0], votes[1:]
+				}
+				return f
+			}))
+		}
+		slow := locktest.NodeTimeout / 2
+		c.Links[4].Inject(locktest.Latency(slow))
+		if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Semaphore("a", 3)) }); d >= slow {
+			t.Errorf("acquired after %v, so it awaited the slow master", d)
+		}
+	})
+}

@@ -70,6 +70,8 @@ func (r *round) lacksEvidence() bool {
 		return false
 	case !r.tally.quorumVoted():
 		return true // half of the nodes have refused, which may still be an outage
+	case r.acquire.Exact && r.acquire.Ticket != nil:
+		return false // the waiter would only keep its other slots from competitors: see agreeOnSlot
 	}
 	votes := r.votes(ErrNotAwaited)
 	if r.acquire.Ticket != nil || r.acquire.Primitive == node.Semaphore { // see mayHaveLastSlot

@@ -47,7 +47,8 @@ func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.
 
 // Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder ID, a greater fencing
 // token, and the full TTL and other options of m. Resume does not wait. No other caller has held the lock in between,
-// provided that the detached lease would still be valid and no other attempt to resume it was rolled back.
+// provided that the detached lease would still be valid and no other attempt to resume it was rolled back, including
+// one that this call has repeated.
 //
 // At most one Resume of a handle succeeds. Later ones, and those after the lock has expired, fail with [ErrLeaseLost].
 // Of concurrent calls one normally wins. If they split the vote, all fail with [ErrLeaseLost], and the lock is free by

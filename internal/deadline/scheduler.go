@@ -130,7 +130,7 @@ func (s *Scheduler[T]) collectDue() []T {
 	defer s.mu.Unlock()
 	now, seen := time.Now(), s.clock.Now() // read both first, so that a suspend here is detected now or next time
 	s.gap = s.clock.Since(s.lastClock)
-	s.lag += max(0, s.gap-now.Sub(s.lastTimer))
+	s.lag += max(0, s.gap-time.Since(s.lastTimer)) // read last, so that preemption adds nothing
 	s.lastClock, s.lastTimer = seen, now
 	if s.lag > maxLag {
 		s.lag = 0

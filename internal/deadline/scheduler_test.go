@@ -85,6 +85,25 @@ func TestScheduler_AddsUpShortSuspends(t *testing.T) {
 	})
 }
 
+// slowClock takes a millisecond to measure, like a goroutine that is preempted.
+type slowClock struct{ drift.Plain }
+
+func (c slowClock) Since(start drift.Instant) time.Duration {
+	time.Sleep(time.Millisecond)
+	return c.Plain.Since(start)
+}
+
+func TestScheduler_PreemptionIsNoSuspend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clock slowClock
+		var e deadline.Entry[int]
+		s := deadline.New(clock, func(int) { t.Error("the entry fired before it was due") })
+		s.Add(&e, clock.Now(), time.Now().Add(time.Hour))
+		time.Sleep(450 * time.Millisecond) // between two checks
+		s.Remove(&e)
+	})
+}
+
 func TestScheduler_CloseRejectsOnlyNewEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()

@@ -240,28 +240,17 @@ func (l *Lease) remaining() time.Duration {
 	return rest
 }
 
-// firstDue returns the delay until the first call of onDue.
-func (l *Lease) firstDue() time.Duration {
-	due := l.span
-	if l.spec.config.maxHold > 0 {
-		due = min(due, l.spec.config.maxHold-l.client.clock.Since(l.acquireStart))
-	}
-	if l.renewal.auto {
-		due = min(due, l.renewal.next()-l.acquireTook)
-	}
-	return due
-}
-
 // reschedule schedules onDue for the deadline or the next renewal, whichever is first. The caller holds mu.
 func (l *Lease) reschedule() {
 	if l.endErr != nil {
 		return
 	}
+	now := time.Now() // read first, so that a pause cannot postpone the deadline (I4)
 	next := l.remaining()
 	if l.renewal.auto && !l.renewal.queued {
 		next = min(next, l.renewal.next()-l.client.clock.Since(l.renewal.began))
 	}
-	l.client.scheduler.Move(&l.entry, time.Now().Add(next))
+	l.client.scheduler.Move(&l.entry, now.Add(next))
 }
 
 // onDue ends the lease if it has expired, or queues a renewal if one is due. It does no I/O.
@@ -293,9 +282,10 @@ func (l *Lease) onDue() {
 func (l *Lease) register(c *acquireCall, res quorum.Result) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.client.scheduler.Add(&l.entry, l.start, time.Now().Add(min(res.Remaining, l.firstDue()))) {
+	if !l.client.scheduler.Add(&l.entry, l.start, time.Now().Add(l.span)) {
 		return false
 	}
+	l.reschedule() // after Add, so that the scheduler notices any later suspend
 	c.emitAcquired(l, res)
 	return true
 }

@@ -200,6 +200,9 @@ func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res
 
 // end completes the call hook and emits a failure. Lease.register has already emitted a success.
 func (c *acquireCall) end(l *Lease, err error) {
+	if l == nil && err == nil { // the guard of WithFence has panicked
+		err = c.spec.acquireError(nil, ErrNotFenced)
+	}
 	c.endCall(l, err)
 	if err == nil {
 		return

@@ -84,13 +84,18 @@ func TestFence_RejectedLeaseIsReleased(t *testing.T) {
 func TestFence_PanicReleasesLock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { panic("guard") })
+		var rec locktest.Recorder
 		defer func() {
 			if r := recover(); r != "guard" {
 				t.Errorf("recovered %v, want the guard's panic", r)
 			}
 			cl.WantFree()
+			events := locktest.FilterEvents[redlock.AcquireEvent](rec.Since(0))
+			if len(events) != 1 {
+				t.Errorf("got %d AcquireEvents, want one that reports the failure", len(events))
+			}
 		}()
-		_, _ = cl.Client().Mutex("a", redlock.WithFence(guard)).Acquire(t.Context())
+		_, _ = cl.Client(redlock.WithObserver(rec.Observe)).Mutex("a", redlock.WithFence(guard)).Acquire(t.Context())
 	})
 }
 

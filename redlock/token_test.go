@@ -442,3 +442,24 @@ func rotateQuorums(servers []*redistest.Server, rnd *rand.Rand) (stop func()) {
 	}()
 	return func() { close(done); <-ended }
 }
+
+// The two live masters draw different numbers, and one of them has issued the first token that is then requested.
+func TestToken_CollisionDoesNotAwaitHungMaster(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.ClientWithClock(locktest.SkewedClock(time.Hour)) // so that the masters use their own time
+		cl.Nodes[2].Freeze()
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+		time.Sleep(time.Second) // until those calls have timed out
+		collided := false
+		c.Links[0].Inject(locktest.Only(node.Raise, func(op *node.Op) (f locktest.Fault) {
+			if !collided {
+				collided, f.Vote = true, &node.Vote{Verdict: node.Refused, Reason: node.Outbid, Number: op.Token}
+			}
+			return f
+		}))
+		c.Links[1].Inject(locktest.Latency(ms))
+		if d := locktest.Elapsed(func() { locktest.Acquire(t, newLock(c.Client)) }); !collided || d > 10*ms {
+			t.Errorf("acquired after %v, with a collision: %v", d, collided)
+		}
+	})
+}

@@ -81,10 +81,10 @@ func (r *round) lacksEvidence() bool {
 	return !held && !queued
 }
 
-// isStalled reports whether the round is an acquire on which a quorum has voted, and only unresponsive nodes could
-// break the tie. Waiting for them would block the competing attempts for a whole timeout. The caller holds mu.
+// isStalled reports whether a quorum has voted on an acquire or a colliding token, and only unresponsive nodes could
+// break the tie. Both are retried, whereas waiting would block competitors for a whole timeout. The caller holds mu.
 func (r *round) isStalled() bool {
-	if r.acquire == nil || !r.tally.quorumVoted() {
+	if !r.tally.quorumVoted() {
 		return false
 	}
 	unresponsive := 0
@@ -93,5 +93,5 @@ func (r *round) isStalled() bool {
 			unresponsive++
 		}
 	}
-	return unresponsive == r.tally.outstanding()
+	return unresponsive == r.tally.outstanding() && (r.acquire != nil || highestBid(r.votes(errUnresponsive)) > 0)
 }

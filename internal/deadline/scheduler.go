@@ -12,8 +12,8 @@ import (
 const (
 	// suspendCheck is how often a non-empty scheduler checks for system suspend, during which timers stop.
 	suspendCheck = 100 * time.Millisecond
-	// maxLag is how far the timers may fall behind the clock. The drift allowance of a lease covers it.
-	maxLag = time.Millisecond
+	// minSuspend is the shortest suspend that is detected. The drift allowance of a lease covers a shorter one.
+	minSuspend = time.Millisecond
 )
 
 // Entry is the position of a value in a [Scheduler]. It can be a field of the value, which saves an allocation.
@@ -41,7 +41,6 @@ type Scheduler[T any] struct {
 	lastClock drift.Instant // the last firing, or slightly earlier, by clock
 	lastTimer time.Time     // the same by the runtime's timers
 	gap       time.Duration // between the last two firings
-	lag       time.Duration // how far the timers have fallen behind the clock since all entries were last checked
 }
 
 // New returns a scheduler that calls onDue, which must not block and should move or remove the entry. After a suspend
@@ -128,12 +127,11 @@ func (s *Scheduler[T]) fire() {
 func (s *Scheduler[T]) collectDue() []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, seen := time.Now(), s.clock.Now() // read both first, so that a suspend here is detected now or next time
+	seen, now := s.clock.Now(), time.Now() // in this order, a pause can be taken for a suspend but cannot hide one
 	s.gap = s.clock.Since(s.lastClock)
-	s.lag += max(0, s.gap-time.Since(s.lastTimer)) // read last, so that preemption adds nothing
+	suspended := s.gap-now.Sub(s.lastTimer) >= minSuspend
 	s.lastClock, s.lastTimer = seen, now
-	if s.lag > maxLag {
-		s.lag = 0
+	if suspended {
 		return s.entries.values()
 	}
 	var due []T

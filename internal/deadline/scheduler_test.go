@@ -73,34 +73,11 @@ func TestScheduler_FiresAllAfterSuspend(t *testing.T) {
 	})
 }
 
-func TestScheduler_AddsUpShortSuspends(t *testing.T) {
+func TestScheduler_DetectsShortSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
-		time.Sleep(50 * time.Millisecond) // between two checks
-		for range 2 {
-			time.Sleep(100 * time.Millisecond)
-			f.clock.suspended.Add(int64(600 * time.Microsecond))
-		}
-		f.expect(t, 0, 50*time.Millisecond)
-	})
-}
-
-// slowClock takes a millisecond to measure, like a goroutine that is preempted.
-type slowClock struct{ drift.Plain }
-
-func (c slowClock) Since(start drift.Instant) time.Duration {
-	time.Sleep(time.Millisecond)
-	return c.Plain.Since(start)
-}
-
-func TestScheduler_PreemptionIsNoSuspend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var clock slowClock
-		var e deadline.Entry[int]
-		s := deadline.New(clock, func(int) { t.Error("the entry fired before it was due") })
-		s.Add(&e, clock.Now(), time.Now().Add(time.Hour))
-		time.Sleep(450 * time.Millisecond) // between two checks
-		s.Remove(&e)
+		f.clock.suspended.Store(int64(time.Millisecond))
+		f.expect(t, 0, 100*time.Millisecond)
 	})
 }
 

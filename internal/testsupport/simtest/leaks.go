@@ -47,10 +47,7 @@ func (h *History) checkReleased() {
 			tooLate[e.op.Holder] = true
 		}
 	}
-	for _, e := range h.events {
-		if e.op == nil || e.vote.Verdict != node.Granted || e.op.Kind != node.Acquire && e.op.Kind != node.Repair {
-			continue
-		}
+	for _, e := range h.lastGrants() {
 		a := h.byHolder[e.op.Holder]
 		mine := a.lease != nil && a.lease.Holder() == e.op.Holder
 		if mine && a.handover != nil && !h.releasesPredecessor(a.handover.to) {
@@ -70,6 +67,25 @@ func (h *History) checkReleased() {
 			h.violatef("I5: n%d has %v for %s of %v, who is gone", e.node+1, a.lock, e.op.Holder, a)
 		}
 	}
+}
+
+// lastGrants returns the last granted acquire or repair of each holder on each master, which is the one that has set
+// any lock that remains. The caller holds mu.
+func (h *History) lastGrants() (grants []event) {
+	type hold struct {
+		holder string
+		master int
+	}
+	seen := map[hold]bool{}
+	for _, e := range slices.Backward(h.events) {
+		if e.op == nil || e.vote.Verdict != node.Granted || e.op.Kind != node.Acquire && e.op.Kind != node.Repair {
+			continue
+		}
+		if key := (hold{e.op.Holder, e.node}); !seen[key] {
+			seen[key], grants = true, append(grants, e)
+		}
+	}
+	return grants
 }
 
 // checkEmpty checks that masters have only fencing counters and the record of the restart guard.

@@ -247,8 +247,11 @@ func errorClass(res quorum.Result) error {
 	}
 }
 
-// isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead.
-func isTaken(err error) bool { return errors.Is(err, ErrNotAcquired) && !errors.Is(err, ErrUndecided) }
+// isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead. A guard's error may be
+// about another lock.
+func isTaken(err error) bool {
+	return errors.Is(err, ErrNotAcquired) && !isAny(err, ErrUndecided, ErrNotFenced)
+}
 
 // isPermanent reports whether permanent errors rule out a quorum, so that retrying cannot help.
 func isPermanent(res quorum.Result) bool {

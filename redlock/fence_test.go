@@ -99,6 +99,15 @@ func TestFence_PanicReleasesLock(t *testing.T) {
 	})
 }
 
+// The guard takes a lock of its own, whose holder says nothing about the fenced lock.
+func TestFence_TryDoReportsContentionInGuard(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { return redlock.ErrNotAcquired })
+		_, err := redlock.TryDo(t.Context(), cl.Client().Mutex("a", redlock.WithFence(guard)), locktest.Noop)
+		locktest.WantErr(t, err, redlock.ErrNotFenced)
+	})
+}
+
 func TestFence_InvalidForSharedLocks(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithFence(fencing.NewMemoryGuard()))

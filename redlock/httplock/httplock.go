@@ -181,7 +181,8 @@ func (c *config) refusalFor(err error) refusal {
 
 // isContention reports whether err shows that the lock has another holder.
 func isContention(err error) bool {
-	return errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided)
+	return errors.Is(err, redlock.ErrNotAcquired) &&
+		!errors.Is(err, redlock.ErrUndecided) && !errors.Is(err, redlock.ErrNotFenced)
 }
 
 // isEmptyName reports whether err was caused by an empty lock name.

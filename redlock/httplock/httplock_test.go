@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -184,6 +186,21 @@ func TestMiddleware_NoQuorum(t *testing.T) {
 }
 
 // A client's mistake is reported in the response, and a programming error in the log.
+func TestMiddleware_GuardErrorIsNoConflict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { return redlock.ErrNotAcquired })
+		m := fakelock.New(t).Client().Mutex("a", redlock.WithFence(guard))
+		locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m },
+			httplock.WithLogger(slog.New(slog.DiscardHandler)))
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody)
+		locked(http.HandlerFunc(created)).ServeHTTP(w, r)
+		if w.Code != http.StatusServiceUnavailable {
+			t.Errorf("status %d, want 503", w.Code)
+		}
+	})
+}
+
 func TestMiddleware_InvalidLock(t *testing.T) {
 	f := fakelock.New(t)
 	var none *redlock.Client

@@ -82,8 +82,8 @@ func (m *Mutex) ForceRelease(ctx context.Context, holder string) error {
 // shares a name with it. It is safe for concurrent use.
 //
 // By default a group can starve: it needs all its names to be free at once, which may never happen while other callers
-// keep them busy. To prevent that, set [WithFair] on the group and on every lock that shares a name with it. A fair
-// group then blocks all its names while it waits, so a caller that locks them one by one can deadlock with it.
+// keep them busy. To prevent that, set [WithFair] on the group and on every lock that shares a name with it. A waiting
+// group blocks the fair callers of all its names, so one that locks them one by one can deadlock with it.
 type Group struct{ spec lockSpec }
 
 // Group returns a lock on all of names. Order and duplicates are ignored, and overlapping groups cannot deadlock. A

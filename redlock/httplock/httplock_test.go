@@ -185,7 +185,6 @@ func TestMiddleware_NoQuorum(t *testing.T) {
 	}
 }
 
-// A client's mistake is reported in the response, and a programming error in the log.
 func TestMiddleware_GuardErrorIsNoConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { return redlock.ErrNotAcquired })
@@ -201,6 +200,7 @@ func TestMiddleware_GuardErrorIsNoConflict(t *testing.T) {
 	})
 }
 
+// A client's mistake is reported in the response, and a programming error in the log.
 func TestMiddleware_InvalidLock(t *testing.T) {
 	f := fakelock.New(t)
 	var none *redlock.Client

@@ -12,7 +12,7 @@ import (
 const (
 	// suspendCheck is how often a non-empty scheduler checks for system suspend, during which timers stop.
 	suspendCheck = 100 * time.Millisecond
-	// minSuspend is the shortest suspend that is detected. The drift allowance of a lease covers a shorter one.
+	// minSuspend is the shortest suspend that is detected. Shorter ones count as clock drift.
 	minSuspend = time.Millisecond
 )
 

@@ -25,8 +25,8 @@ type Clock interface {
 // the machine is suspended, whereas the wall clock is corrected before any process resumes. After a host pauses a
 // virtual machine, however, the wall clock is also wrong until it is next synchronized.
 //
-// Setting the wall clock back hides that much of a suspend from the current leases, and has no other effect. Setting it
-// forward ends leases early, which is safe.
+// Setting the wall clock back hides that much of a suspend from measurements that began earlier. Setting it forward
+// ends leases early, which is safe.
 type System struct{}
 
 // Now implements [Clock].

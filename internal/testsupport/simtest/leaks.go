@@ -69,8 +69,8 @@ func (h *History) checkReleased() {
 	}
 }
 
-// lastGrants returns the last granted acquire or repair of each holder on each master, which is the one that has set
-// any lock that remains. The caller holds mu.
+// lastGrants returns the last granted acquire or repair of each holder on each master. A lock that remains may stem
+// from it, so its exemptions apply. The caller holds mu.
 func (h *History) lastGrants() (grants []event) {
 	type hold struct {
 		holder string

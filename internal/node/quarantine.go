@@ -51,9 +51,9 @@ func (g *RestartGuard) Enabled() bool { return g != nil && g.oldPolicy != "" }
 // IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
 func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
 
-// Connected handles the reply to the Check that starts a connection.
-func (g *RestartGuard) Connected(state *RestartState) {
-	if state != nil && state.Record.Unresolved() && g.OnUnresolved != nil {
+// Connected handles the record that a new connection has found. Call it once the connection accepts calls.
+func (g *RestartGuard) Connected(record Record) {
+	if record.Unresolved() && g.OnUnresolved != nil {
 		g.OnUnresolved()
 	}
 }
@@ -83,6 +83,12 @@ func (g *RestartGuard) QuarantinePolicy() string {
 // have lost locks granted before SINCE (µs on its own clock). If KIND is "told", the quarantine is resolved and lasts
 // LENGTH ms. Otherwise KIND and LENGTH are the [RestartGuard.QuarantinePolicy] of the client that detected it.
 type Record string
+
+// RunID returns the ID of the server process.
+func (r Record) RunID() string {
+	id, _, _ := strings.Cut(string(r), " ")
+	return id
+}
 
 // IsNew reports whether the master was quarantined by a client that had never seen any master vote.
 func (r Record) IsNew() bool { return strings.Contains(string(r), " new ") }

@@ -39,6 +39,8 @@ type Engine struct {
 	drained  chan struct{} // closed when closed is set
 	resolved chan struct{} // closed when ResolveQuarantine finishes; nil unless it is running
 
+	resolveAgain bool // guarded by mu: ResolveQuarantine was called during the current run
+
 	acquiresCanceled chan struct{} // closed by CancelAcquires
 	draining         chan struct{} // closed by Drain to unblock the callers waiting at the other limiters
 }

@@ -35,24 +35,33 @@ func (e *Engine) AwaitQuarantine(ctx context.Context, timeout time.Duration) boo
 }
 
 // ResolveQuarantine determines in the background when each quarantine ends, and stores that on the quarantined node.
-// The channel is closed once no reachable node is unresolved. Concurrent calls share one run. A closed engine starts
-// none, and may return nil.
+// The channel is closed once no reachable node is unresolved. Concurrent calls share one run, and cause one more,
+// as that run may have checked their node too early. A closed engine starts none, and may return nil.
 func (e *Engine) ResolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.resolveAgain = e.resolved != nil
 	if e.resolved == nil && !e.closed {
 		e.resolved = make(chan struct{})
 		e.inflight++
 		go func() {
 			defer e.EndOp()
 			e.resolveQuarantines()
-			e.mu.Lock()
-			defer e.mu.Unlock()
-			close(e.resolved)
-			e.resolved = nil
+			if again := e.endResolution(); again {
+				e.ResolveQuarantine()
+			}
 		}()
 	}
 	return e.resolved
+}
+
+// endResolution ends a run of ResolveQuarantine, and reports whether another is due.
+func (e *Engine) endResolution() (again bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	close(e.resolved)
+	e.resolved = nil
+	return e.resolveAgain && !isClosed(e.draining)
 }
 
 // resolveQuarantines runs Check rounds, each carrying the resolutions derived from the previous one, until none is
@@ -77,7 +86,7 @@ func (e *Engine) resolveQuarantines() {
 		}
 		unresolved, decided, missed := e.prepareResolutions(resolutions, states, incomplete >= maxTries)
 		switch {
-		case unresolved == 0 && missed < Size(len(e.nodes)):
+		case unresolved == 0 && missed < Size(len(e.nodes)) && !states.failing:
 			return
 		case decided == 0:
 			select {

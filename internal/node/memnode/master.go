@@ -139,7 +139,9 @@ func (m *Master) runBatch(ops []*node.Op) []node.Vote {
 		m.checkedKey = op.Guard.Record
 	case op.Guard.Enabled() && m.checkedKey != op.Guard.Record: // redisnode does this check at login
 		v := m.run(&node.Op{Kind: node.Check, Guard: op.Guard, Floor: cmp.Or(op.Floor, m.clock.now().UnixMicro())})
-		op.Guard.Connected(v.Restart)
+		if v.Restart != nil {
+			op.Guard.Connected(v.Restart.Record)
+		}
 	}
 	m.store.now = m.clock.now()
 	failed := func(err error) node.Vote { return node.Failed(err, true) }

@@ -81,6 +81,9 @@ func (q *sendQueue) finishLogin() error {
 	q.down = nil
 	q.mu.Unlock()
 	q.sendQueued(true)
+	if own, ok := p.conn.(*nodeConn); ok { // only now, or a resolution would find the node down and end (I10)
+		own.node.registry.activeGuard().Connected(own.record)
+	}
 	return nil
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
 )
 
 // maxLoginTimeout caps the growth of the login timeout after slow logins.
@@ -16,7 +18,7 @@ var errSlowLogin = errors.New("the login timed out: check the credentials provid
 // login connects, authenticates and identifies the server. go-redis performs the handshake, since it understands all of
 // the user's options. It cannot write while awaiting replies, so redigo then takes over to pipeline the commands.
 func (n *Node) login(ctx context.Context) (conn, error) {
-	identified, runID := false, ""
+	identified, record := false, node.Record("")
 	opt := *n.opt
 	opt.OnConnect = func(ctx context.Context, conn *redis.Conn) (err error) {
 		if n.opt.OnConnect != nil { // first, since it may authenticate
@@ -24,7 +26,7 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 				return err
 			}
 		}
-		runID, err = n.registry.identify(ctx, conn, n)
+		record, err = n.registry.identify(ctx, conn, n)
 		identified = err == nil
 		return err
 	}
@@ -42,14 +44,14 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 		return nil, err
 	}
 	_ = s.SetDeadline(time.Time{}) // clear the deadline left by go-redis
-	return &nodeConn{newRESPConn(s), n, runID}, nil
+	return &nodeConn{newRESPConn(s), n, record}, nil
 }
 
 // nodeConn is a node's dedicated connection.
 type nodeConn struct {
 	*respConn
-	node  *Node
-	runID string // of the server; empty if it does not tell
+	node   *Node
+	record node.Record // of the server at login; empty if it does not tell
 }
 
 // Receive returns the next reply, and adds the remedy to an error.

@@ -61,7 +61,7 @@ type sentCall struct {
 func newPipelinedConn(q *sendQueue, c conn) *pipelinedConn {
 	p := &pipelinedConn{queue: q, conn: c, inflight: make(chan sentCall, maxInflight)}
 	if own, ok := c.(*nodeConn); ok {
-		p.runID = own.runID
+		p.runID = own.record.RunID()
 	}
 	p.reader.Go(p.readLoop)
 	return p

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,9 +38,9 @@ type ServerRegistry struct {
 }
 
 // identify is the last step of a login. It registers the server's run_id, detects its slot mode and checks whether it
-// may have lost locks. Without permission to read the run_id, duplicate servers go undetected.
-func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node) (runID string, err error) {
-	guard := cmp.Or(r.unguarded.Load(), r.Guard, &node.RestartGuard{})
+// may have lost locks. Without permission to read the run_id, the record is empty and duplicate servers go undetected.
+func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node) (node.Record, error) {
+	guard := r.activeGuard()
 	check := &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}
 	p := conn.Pipeline()
 	checked := p.Do(ctx, new(script.Writer).Command(check, true)...)
@@ -55,15 +54,17 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 		return "", err
 	}
 	if m := script.Decode(check, reply).Restart; m != nil && m.Record != "" {
-		runID, _, _ = strings.Cut(string(m.Record), " ")
-		if err := r.register(runID, n); err != nil {
-			return "", err
-		}
-		check.Guard.Connected(m)
-	} else if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
+		return m.Record, r.register(m.Record.RunID(), n)
+	}
+	if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
 		return "", r.reportMissingID(ctx, conn, n)
 	}
-	return runID, nil
+	return "", nil
+}
+
+// activeGuard returns the guard that operations use, which may be disabled.
+func (r *ServerRegistry) activeGuard() *node.RestartGuard {
+	return cmp.Or(r.unguarded.Load(), r.Guard, &node.RestartGuard{})
 }
 
 // reportMissingID finds out why a script could not identify the server. It fails only if the connection does.

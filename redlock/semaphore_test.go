@@ -644,3 +644,39 @@ func TestSemaphore_WaiterSkipsSlowMasterForLostSlot(t *testing.T) {
 		}
 	})
 }
+
+// The first attempt's slot has expired and been taken by the time it raises its token. The other slots are free.
+func TestSemaphore_LostSlotIsNoEvidence(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.ClientWithClock(locktest.SkewedClock(time.Hour)) // so that the masters draw different numbers
+		for i, link := range c.Links {
+			raised := false
+			link.Inject(func(op *node.Op) locktest.Fault {
+				f := locktest.Fault{Delay: time.Duration(i) * ms}
+				if op.Kind == node.Raise && !raised {
+					raised, f.Vote = true, &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival"}
+				}
+				return f
+			})
+		}
+		locktest.WantTry(t, c.Semaphore("a", 10), nil)
+	})
+}
+
+// A master stores the permit but replies with an error. The release then drops the repair, which is still queued.
+func TestSemaphore_ReleaseReachesMasterThatFailedAfterGrant(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Links[2].Inject(func(op *node.Op) (f locktest.Fault) {
+			if op.Kind == node.Acquire {
+				cl.Nodes[2].Run(op)
+				f.Vote = new(node.Failed(errors.New("failed after the write"), false))
+			} else if op.Kind == node.Repair {
+				f.Queue = ms
+			}
+			return f
+		})
+		locktest.Release(t, locktest.Acquire(t, c.Semaphore("a", 1)))
+		cl.WantNoLeaks(time.Second)
+	})
+}

@@ -38,13 +38,7 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		a, res = c.agreeOnSlot(ctx, a, res, start)
 	}
 	if res.Won() {
-		res = c.agreeOnToken(ctx, &a.round, res, start)
-	}
-	if res.Won() && e.isSlow(start) {
-		res = c.confirmSlowAcquire(ctx, &a.round, res, start)
-	}
-	if res.Won() {
-		res = e.withValidity(res, req.TTL, start)
+		res = c.completeAcquire(ctx, &a.round, res, start)
 	}
 	res.RoundTrip = roundTrip
 	if !res.Won() {
@@ -58,6 +52,20 @@ func (e *Engine) Acquire(ctx context.Context, req Request) (*Claim, Result) {
 		c.releasePredecessor()
 	}
 	return c, res
+}
+
+// completeAcquire gives a lock that a majority has granted its token and validity, which can take further rounds.
+func (c *Claim) completeAcquire(ctx context.Context, acquired *round, res Result, start drift.Instant) Result {
+	e := c.engine
+	res = c.agreeOnToken(ctx, acquired, res, start)
+	if res.Won() && e.isSlow(start) {
+		res = c.confirmSlowAcquire(ctx, acquired, res, start)
+	}
+	if !res.Won() {
+		res.Scattered = c.primitive == node.Semaphore && !res.Unreachable() // the refusals are about one slot (I9)
+		return res
+	}
+	return e.withValidity(res, c.req.TTL, start)
 }
 
 // awaitRound waits for one of the rounds of an attempt, which [Engine.CancelAcquires] interrupts.

@@ -11,7 +11,7 @@ func (c *Claim) rollBack() { c.sendRelease(0) }
 type nodeState struct {
 	last    *node.Call   // the most recent acquire or repair
 	earlier []*node.Call // calls that were still in flight when last was sent
-	wasSet  bool         // an earlier call was granted
+	wasSet  bool         // an earlier call was answered, and may have set the lock
 	inDoubt int          // earlier calls that ended without a reply and may still set the lock
 	lost    bool         // an extension or repair found the claim missing
 
@@ -37,7 +37,7 @@ func (s *nodeState) addCall(call *node.Call) {
 			earlier = append(earlier, c)
 		case v.Delivery == node.InDoubt:
 			s.inDoubt++
-		case v.Verdict == node.Granted:
+		case v.Delivery == node.Replied && mayHaveSet(v):
 			s.wasSet = true
 		}
 	}
@@ -67,14 +67,17 @@ func (s *nodeState) countSetters() (inDoubt, setters int) {
 		case node.Pending:
 			setters++
 		case node.Replied:
-			if v, _ := call.Vote(); v.Verdict != node.Refused && v.Reason != node.Quarantined {
-				setters++ // the error may have come after the lock was set
+			if v, _ := call.Vote(); mayHaveSet(v) {
+				setters++
 			}
 		case node.Unsent:
 		}
 	}
 	return inDoubt, setters
 }
+
+// mayHaveSet reports whether the reply v is a grant, or an error that may have come after the lock was set.
+func mayHaveSet(v node.Vote) bool { return v.Verdict != node.Refused && v.Reason != node.Quarantined }
 
 // releaseOp returns the release for node i. It leaves a tombstone if a call that sets the lock may still arrive. If
 // only one call could have set the lock, finding the lock proves that it has arrived, and the node omits the tombstone.

@@ -113,7 +113,7 @@ func (ls *lockSpec) attemptOnce(waitCtx context.Context, c *acquireCall, w *wait
 	if w != nil {
 		w.Record(res) // now, for callers that give up during the fence check
 	}
-	if err := ls.fenceClaim(waitCtx, claim, &res); err != nil {
+	if err := ls.fenceClaim(c.ctx, waitCtx, claim, &res); err != nil {
 		return nil, res, err
 	}
 	lease := newLease(c, req.Holder, claim, res)

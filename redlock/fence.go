@@ -2,7 +2,9 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/quorum"
@@ -23,11 +25,11 @@ func WithFence(g fencing.Guard) Option {
 
 // fenceClaim registers the claim's token with the guard, if any, and deducts the time taken from res.Remaining. On
 // error, or if the guard panics, it has rolled the claim back.
-func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
+func (ls *lockSpec) fenceClaim(ctx, waitCtx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
 	if ls.config.fence == nil {
 		return nil
 	}
-	checkCtx, cancel := context.WithTimeout(ctx, res.Remaining)
+	checkCtx, cancel := context.WithTimeout(waitCtx, res.Remaining)
 	defer cancel()
 	checked, aborted := make(chan struct{}), make(chan bool, 1)
 	go func() {
@@ -50,7 +52,9 @@ func (ls *lockSpec) fenceClaim(ctx context.Context, claim *quorum.Claim, res *qu
 		}
 	}()
 	if err := ls.checkFence(checkCtx, fencing.Token(claim.Token())); err != nil {
-		return ls.acquireError(nil, ErrNotFenced, &fenceError{err, ls})
+		// A guard may report a cancellation with an error of its own (I7).
+		causes := slices.DeleteFunc(causesOf(ctx), func(cause error) bool { return errors.Is(err, cause) })
+		return ls.acquireError(nil, append([]error{ErrNotFenced, &fenceError{err, ls}}, causes...)...)
 	}
 	if res.Remaining = res.Validity - ls.client.clock.Since(res.Start); res.Remaining <= 0 {
 		return ls.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, ls})

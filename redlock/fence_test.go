@@ -108,6 +108,23 @@ func TestFence_TryDoReportsContentionInGuard(t *testing.T) {
 	})
 }
 
+// I7: a driver may report a cancellation with an error of its own.
+func TestFence_CanceledCheckMatchesContext(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		cause := errors.New("shutting down")
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+			cancel(cause)
+			return errors.New("statement aborted")
+		})
+		_, err := cl.Client().Mutex("a", redlock.WithFence(guard)).Acquire(ctx)
+		for _, want := range []error{redlock.ErrNotFenced, context.Canceled, cause} {
+			locktest.WantErr(t, err, want)
+		}
+	})
+}
+
 func TestFence_InvalidForSharedLocks(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithFence(fencing.NewMemoryGuard()))

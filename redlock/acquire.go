@@ -58,7 +58,7 @@ func (ls *lockSpec) acquire(ctx context.Context) (lease *Lease, err error) {
 	}
 	last := w.Last(c.began)
 	failure := ls.interruptedError(ctx, waitCtx, last, errorClass(last))
-	if errors.Is(waitCtx.Err(), context.DeadlineExceeded) && ls.blockedBy(allLeases(ctx), last.Votes) {
+	if timedOut(waitCtx) && ls.blockedBy(allLeases(ctx), last.Votes) {
 		failure.causes = append(failure.causes, ErrWouldDeadlock)
 	}
 	return nil, failure
@@ -153,7 +153,7 @@ func (ls *lockSpec) interruptedError(ctx, waitCtx context.Context, res quorum.Re
 	default:
 		cause = []error{ErrWaitExpired}
 	}
-	if !res.Interrupted || errors.Is(waitCtx.Err(), context.DeadlineExceeded) {
+	if !res.Interrupted || timedOut(waitCtx) {
 		cause = append(cause, class)
 	}
 	return ls.acquireError(res.Votes, cause...)
@@ -190,7 +190,7 @@ func (ls *lockSpec) beginAcquire(ctx context.Context, method string) acquireCall
 // recordOutage makes res the result to report, if the wait has timed out while that attempt was being repeated (I7).
 func (c *acquireCall) recordOutage(waitCtx context.Context, w *waitq.Waiter, res quorum.Result) {
 	switch {
-	case res.Interrupted, !errors.Is(waitCtx.Err(), context.DeadlineExceeded):
+	case res.Interrupted, !timedOut(waitCtx):
 	case w == nil:
 		c.decided = res
 	default:

@@ -264,6 +264,9 @@ func isPermanent(res quorum.Result) bool {
 	return count > 0 && count > len(res.Votes)-quorum.Size(len(res.Votes))
 }
 
+// timedOut reports whether the deadline of ctx has ended it.
+func timedOut(ctx context.Context) bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
+
 // causesOf returns the error of ctx and, if it differs, the cause. It returns nil if ctx is not done.
 func causesOf(ctx context.Context) []error {
 	switch err, cause := ctx.Err(), context.Cause(ctx); {

@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -32,14 +31,16 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 	seen, prolonged := holderSet{}, false
 	for attempt := 1; ; attempt++ {
 		lease, res, err := ls.attempt(ctx, &c, nil)
-		switch {
-		case lease != nil || err != nil:
+		if lease != nil || err != nil {
 			return lease, err
-		case res.Interrupted && c.decided.Votes != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		}
+		held, queued := quorum.Conclusive(res.Votes, ls.primitive, seen)
+		switch {
+		case res.Interrupted && c.decided.Votes != nil && timedOut(ctx):
 			return nil, ls.interruptedTryError(ctx, c.decided)
 		case res.Interrupted:
 			return nil, ls.interruptedTryError(ctx, res)
-		case ls.isFinal(res, seen):
+		case ls.isFinal(res, held, queued):
 			return nil, ls.attemptError(res)
 		case attempt == 1:
 			deadline = ls.splitDeadline(c.began, res)
@@ -48,7 +49,6 @@ func (ls *lockSpec) tryAcquire(ctx context.Context) (lease *Lease, err error) {
 			extra := min(2*max(ls.config.timeout, res.RoundTrip), time.Until(limit))
 			deadline, prolonged = time.Now().Add(extra), true
 		}
-		_, queued := quorum.Conclusive(res.Votes, ls.primitive, seen)
 		until := deadline
 		if contested := seen.add(res.Votes); contested && attempt < maxContestedAttempts {
 			until = limit
@@ -106,15 +106,14 @@ func (ls *lockSpec) tryTimeoutError(last quorum.Result, queued bool) error {
 	return ls.attemptError(last)
 }
 
-// isFinal reports whether a try ends with the failed attempt res. seen has the holders that it met before.
-func (ls *lockSpec) isFinal(res quorum.Result, seen holderSet) bool {
+// isFinal reports whether a try ends with the failed attempt res. For held and queued, see [quorum.Conclusive].
+func (ls *lockSpec) isFinal(res quorum.Result, held, queued bool) bool {
 	if res.Split() {
 		return false
 	}
 	if res.Unreachable() || res.Late {
 		return true
 	}
-	held, queued := quorum.Conclusive(res.Votes, ls.primitive, seen)
 	// Ahead of an unfair caller, there is only a brief reservation for a waiter that may be gone.
 	return held || queued && ls.isFair()
 }

@@ -165,7 +165,7 @@ var waitMutants = []mutant{
 		"if !queued {", "if ls.isFair() {",
 		test(redlock, "TestTry_ExhaustedRetriesReportInconclusiveVotes")},
 	{"availability: a try that is canceled in a retry reports a split vote", redlock + "tryacquire.go",
-		"context.DeadlineExceeded", "ctx.Err()",
+		" && timedOut(ctx)", "",
 		test(redlock, "TestTry_CancelDuringRetryHasNoClass")},
 
 	{"load: the in-flight limit is too high", quorum + "limiter.go",

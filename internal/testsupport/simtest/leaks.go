@@ -72,16 +72,12 @@ func (h *History) checkReleased() {
 // lastGrants returns the last granted acquire or repair of each holder on each master. A lock that remains may stem
 // from it, so its exemptions apply. The caller holds mu.
 func (h *History) lastGrants() (grants []event) {
-	type hold struct {
-		holder string
-		master int
-	}
-	seen := map[hold]bool{}
+	seen := map[placement]bool{}
 	for _, e := range slices.Backward(h.events) {
 		if e.op == nil || e.vote.Verdict != node.Granted || e.op.Kind != node.Acquire && e.op.Kind != node.Repair {
 			continue
 		}
-		if key := (hold{e.op.Holder, e.node}); !seen[key] {
+		if key := (placement{e.node, e.op.Holder}); !seen[key] {
 			seen[key], grants = true, append(grants, e)
 		}
 	}

@@ -5,6 +5,7 @@ local locks = 0 -- offset in KEYS, as in mutex/release.lua: only a mutex has a m
 
 local reply = step(KEYS, stepArgs)
 local now = clock()
+local quarantine = quarantineState()
 local released = RELEASED_PREFIX .. holder
 
 for i = 1, names do
@@ -13,9 +14,9 @@ for i = 1, names do
   local copied = dropCopies(key, now)
   if ttl > 0 and redis.pcall('GET', KEYS[locks + i]) == released then
     retain(index, indexEntry('grant', key, 'W ' .. released), now, ttl)
-  elseif ttl > 0 and (copied or quarantineState()) then -- this master may have lost the lock that would have stayed
+  elseif ttl > 0 and (copied or quarantine) then -- this master may have lost the lock that would have stayed
     addCopy(index, key, 'W ' .. released, now, ttl)
   end
-  correctCopies(holder .. ' ' .. key, '')
+  correctCopies(quarantine, holder .. ' ' .. key, '')
 end
 return reply

@@ -34,9 +34,8 @@ end
 local function quarantineState() return string.match(redis.call('GET', record) or '', ' (%a+) ') end
 
 -- correctCopies stores a field of RECORD:released if copies may still be in flight.
-local function correctCopies(field, value)
-  local state = quarantineState()
-  if state and state ~= 'told' then
+local function correctCopies(quarantine, field, value)
+  if quarantine and quarantine ~= 'told' then
     redis.call('HSET', corrections, field, value)
     redis.call('PEXPIRE', corrections, tostring(COPY_TOMBSTONE_TTL))
   end

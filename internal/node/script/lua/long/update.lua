@@ -10,6 +10,7 @@ end
 if mode == '-1' then
   mode = reply[3]
 end
+local quarantine = final and quarantineState()
 
 for i = 1, names do
   local key = KEYS[copies + i]
@@ -24,7 +25,7 @@ for i = 1, names do
     retain(index, grantEntry(key, mode), now, ttl)
   end
   if final then
-    correctCopies('mode ' .. holder .. ' ' .. key, mode)
+    correctCopies(quarantine, 'mode ' .. holder .. ' ' .. key, mode)
     local left = dropCopies(key, now)
     if left then
       addCopy(index, key, mode .. ' ' .. holder, now, left)

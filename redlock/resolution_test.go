@@ -1,7 +1,6 @@
 package redlock_test
 
 import (
-	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -29,19 +28,6 @@ func TestResolution_StartsOnReconnect(t *testing.T) {
 	})
 }
 
-func TestResolution_OutlastsErrorReplies(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		locktest.RestartEmpty(cl.Nodes[2])
-		c.Links[2].Inject(locktest.Only(node.Check, locktest.Reply(node.Failed(errors.New("BUSY"), false))))
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		time.Sleep(5 * time.Second)
-		c.Links[2].Inject(nil)
-		wantVoteAfterIdling(t, cl, c, 2)
-	})
-}
-
 // Master 1 restarts, and refuses an acquire, after it has replied to the last round that resolves master 2.
 func TestResolution_CoversRestartDuringLastRound(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -60,17 +46,11 @@ func TestResolution_CoversRestartDuringLastRound(t *testing.T) {
 		}))
 		locktest.RestartEmpty(cl.Nodes[2])
 		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		wantVoteAfterIdling(t, cl, c, 1)
+		time.Sleep(5 * time.Minute)
+		l := locktest.Acquire(t, c.Mutex("a"))
+		locktest.Settle()
+		if !locktest.HasLock(t, cl.Nodes[1], "a", l.Holder()) {
+			t.Error("master 1 is still quarantined after five idle minutes")
+		}
 	})
-}
-
-// wantVoteAfterIdling checks that the master grants the first acquire that c makes after five minutes without one.
-func wantVoteAfterIdling(t *testing.T, cl *locktest.Cluster, c *locktest.Client, master int) {
-	t.Helper()
-	time.Sleep(5 * time.Minute)
-	l := locktest.Acquire(t, c.Mutex("a"))
-	locktest.Settle()
-	if !locktest.HasLock(t, cl.Nodes[master], "a", l.Holder()) {
-		t.Errorf("master %d is still quarantined", master)
-	}
 }

@@ -86,7 +86,7 @@ func (e *Engine) resolveQuarantines() {
 		}
 		unresolved, decided, missed := e.prepareResolutions(resolutions, states, incomplete >= maxTries)
 		switch {
-		case unresolved == 0 && missed < Size(len(e.nodes)) && !states.failing:
+		case unresolved == 0 && missed < Size(len(e.nodes)):
 			return
 		case decided == 0:
 			select {

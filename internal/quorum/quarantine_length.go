@@ -13,16 +13,14 @@ const minQuarantine = 2 * time.Second
 
 // restartStates holds the replies to one Check of all nodes, and decides how long quarantines last.
 type restartStates struct {
-	nodes   []*node.RestartState // nil if the node did not reply
-	took    time.Duration        // to collect the replies
-	failing bool                 // a node replied with a transient error, so no new connection will report its state
+	nodes []*node.RestartState // nil if the node did not reply
+	took  time.Duration        // to collect the replies
 }
 
 func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
 	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took}
-	for i, v := range votes {
-		s.nodes[i] = v.Restart
-		s.failing = s.failing || v.Restart == nil && v.Delivery == node.Replied && !v.Permanent
+	for i := range votes {
+		s.nodes[i] = votes[i].Restart
 	}
 	return s
 }

@@ -668,11 +668,12 @@ func TestSemaphore_ReleaseReachesMasterThatFailedAfterGrant(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		c.Links[2].Inject(func(op *node.Op) (f locktest.Fault) {
+			if op.Kind == node.Repair {
+				f.Queue = ms
+			}
 			if op.Kind == node.Acquire {
 				cl.Nodes[2].Run(op)
 				f.Vote = new(node.Failed(errors.New("failed after the write"), false))
-			} else if op.Kind == node.Repair {
-				f.Queue = ms
 			}
 			return f
 		})

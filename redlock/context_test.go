@@ -36,6 +36,18 @@ func TestDeadlock_DetectsSelfWait(t *testing.T) {
 	})
 }
 
+// The caller's permit is outside the range of the smaller semaphore, so it blocks nothing.
+func TestDeadlock_IgnoresPermitOutOfRange(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		first := locktest.Acquire(t, c.Semaphore("m", 1))
+		locktest.WantErr(t, redlock.Do(t.Context(), c.Semaphore("m", 2), func(ctx context.Context) error {
+			locktest.WantErr(t, first.Release(ctx), nil)
+			return redlock.Do(ctx, c.Semaphore("m", 1), locktest.Noop)
+		}), nil)
+	})
+}
+
 // Background work whose context outlives the function acquires the lock afterward. Work that the function waits for
 // gets a deadlock error.
 func TestDeadlock_BackgroundWorkAcquiresLater(t *testing.T) {

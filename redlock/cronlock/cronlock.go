@@ -82,7 +82,8 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	}
 	collides := l.detectNameCollision(ctx, key)
 	lease, err := acquire(ctx)
-	if collides && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
+	if collides && errors.Is(err, redlock.ErrNotAcquired) &&
+		!errors.Is(err, redlock.ErrUndecided) && !errors.Is(err, redlock.ErrNotFenced) {
 		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, "+
 			"so they share one lock and skip each other; give each its own name with gocron.WithName: %w", key, err)
 		l.warnOnce.Do(func() { slog.Warn(err.Error()) })

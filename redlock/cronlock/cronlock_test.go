@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -116,6 +118,20 @@ func TestLocker_ReportsNameCollision(t *testing.T) {
 	remove()
 	if err := skipped(globex, function); strings.Contains(err, advice) {
 		t.Errorf("the other job was removed: %s", err)
+	}
+}
+
+// A guard's error can be about another lock.
+func TestLocker_GuardErrorIsNoCollision(t *testing.T) {
+	guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { return redlock.ErrNotAcquired })
+	l := cronlock.NewLocker[gocronLock](fakelock.New(t).Client(), redlock.WithFence(guard))
+	other, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	for _, job := range []context.Context{t.Context(), other} {
+		_, err := l.Lock(job, "example.org/app.main.func1")
+		if !errors.Is(err, redlock.ErrNotFenced) || strings.Contains(err.Error(), "gocron.WithName") {
+			t.Errorf("got %v, want only the guard's error", err)
+		}
 	}
 }
 

@@ -22,16 +22,21 @@ func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	switch {
 	case v.Verdict != node.Granted:
 		p.resends = append(p.resends, c)
-	case op.Kind == node.Acquire || op.Kind == node.Repair:
+	case setsLock(op):
 		p.cancelResends(op.Holder)
 		c.Answer(v)
 	default:
+		if op.Kind == node.Release {
+			p.cancelResends(op.Holder)
+		}
 		c.Answer(v)
 		p.resends = append(p.resends, &node.Call{Op: op})
 	}
 	p.needsResend.Store(true)
 	p.queue.wake()
 }
+
+func setsLock(op *node.Op) bool { return op.Kind == node.Acquire || op.Kind == node.Repair }
 
 // withStoredTicket returns op for a server that has already stored its ticket. A grant does not remove a ticket marked
 // as new, which would then block other waiters until it expires.
@@ -42,11 +47,11 @@ func withStoredTicket(op node.Op) *node.Op {
 	return &op
 }
 
-// cancelResends refuses the acquires of holder that are waiting to be resent. A later call was granted, and they would
-// move its permit to another slot (I2).
+// cancelResends refuses the acquires and repairs of holder that are waiting to be resent. A later call was granted, and
+// they would move its permit to another slot (I2) or undo its release (I5).
 func (p *pipelinedConn) cancelResends(holder string) {
 	p.resends = slices.DeleteFunc(p.resends, func(c *node.Call) bool {
-		if c.Op.Kind != node.Acquire || c.Op.Holder != holder {
+		if !setsLock(c.Op) || c.Op.Holder != holder {
 			return false
 		}
 		c.Answer(node.Vote{Verdict: node.Refused, Reason: node.Tombstoned})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,25 @@ func TestResend_SkipsGrantedRepair(t *testing.T) {
 			t.Errorf("%d calls are to be resent, want only the release", len(p.resends))
 		}
 		if v, _ := repair.Vote(); v.Verdict != node.Granted {
+			t.Errorf("repair: %+v", v)
+		}
+		p.close()
+	})
+}
+
+// The claim takes a granted release as final. If the connection broke after the resent repair, the lock would stay.
+func TestResend_SkipsRepairOfReleasedLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, server := newPipeConn(t)
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		repair, release := call(nil, node.Repair, "x", "a"), call(nil, node.Release, "x", "a")
+		p.send([]*node.Call{repair, release}, false)
+		_, _ = io.WriteString(server, "-NOSCRIPT\r\n:1\r\n")
+		synctest.Wait()
+		if slices.Contains(p.resends, repair) {
+			t.Error("the repair is to be resent")
+		}
+		if v, _ := repair.Vote(); v.Verdict != node.Refused {
 			t.Errorf("repair: %+v", v)
 		}
 		p.close()

@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -92,10 +93,8 @@ func TestLongLock_SurvivesRollingRestarts(t *testing.T) {
 	for how, end := range map[string]func(t *testing.T, l *redlock.Lease){
 		"until its TTL has passed": func(_ *testing.T, l *redlock.Lease) { time.Sleep(l.Validity() + 7*time.Second) },
 		"until it is released": func(t *testing.T, l *redlock.Lease) {
-			locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
-		},
-		"until its holder learns of the loss": func(t *testing.T, l *redlock.Lease) {
-			locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
+			locktest.WantErr(t, l.Verify(t.Context()), nil)
+			locktest.WantErr(t, l.Release(t.Context()), nil)
 		},
 	} {
 		for kind, pair := range locktest.ConflictingPairs() {
@@ -112,6 +111,58 @@ func TestLongLock_SurvivesRollingRestarts(t *testing.T) {
 			})
 		}
 	}
+}
+
+// All masters restart between two extensions, so only copies are left.
+func TestLongLock_ExtensionRestoresItFromCopies(t *testing.T) {
+	for kind, pair := range locktest.ConflictingPairs() {
+		for n := 2; n <= 5; n++ {
+			t.Run(fmt.Sprint(kind, " on ", n), func(t *testing.T) {
+				locktest.RunWithDefaultMaxTTL(t, n, func(t *testing.T, cl *locktest.Cluster) {
+					guard := redlock.WithRestartGuard(true)
+					l := locktest.Acquire(t, pair[0](cl.Client(guard).Client, longTTL))
+					rival := cl.Client(guard)
+					for _, n := range cl.Nodes {
+						locktest.RestartEmpty(n)
+						_ = locktest.TryUnrelated(t, rival) // starts the quarantine; two masters have no quorum now
+						time.Sleep(15 * time.Second)
+					}
+					locktest.WantElapsed(t, 0, func() { locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil) })
+					time.Sleep(50 * time.Minute)
+					locktest.WantTry(t, pair[1](rival.Client), redlock.ErrNotAcquired)
+					locktest.Release(t, l)
+					cl.WantNoLeaks(time.Second)
+				})
+			})
+		}
+	}
+}
+
+// A copy keeps its old expiry, so an extension fails until the repair succeeds.
+func TestLongLock_CopiesDoNotExtendIt(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", longTTL))
+		cl.RollingRestart(0, 1)
+		c.Inject(locktest.Only(node.Repair, locktest.Disconnect))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		locktest.WantErr(t, l.Extend(ctx, time.Hour), redlock.ErrNoQuorum)
+		c.Inject(nil)
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
+	})
+}
+
+// The copy is the first to reply, and its master cannot be repaired.
+func TestLongLock_ExtensionDoesNotNeedTheCopy(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a", longTTL))
+		cl.RollingRestart(0)
+		c.Links[0].Inject(locktest.Only(node.Repair, locktest.Disconnect))
+		c.Links[2].Inject(locktest.Latency(ms))
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
+	})
 }
 
 func TestLongLock_ForceReleaseRemovesCopies(t *testing.T) {

@@ -66,6 +66,7 @@ type Vote struct {
 	Permanent bool
 
 	Shared     bool // Held: the semaphore or read lock has other holders too
+	Copied     bool // Missing: the node has a copy of the holder's long lock
 	Free       bool // Enqueue: an Acquire would be granted now
 	LastSlot   bool // granted Acquire: the semaphore has no other free slot
 	RecentLoss bool // granted Extend: the node lost data less than MaxRoundSpan ago

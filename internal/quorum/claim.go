@@ -69,14 +69,29 @@ func (c *Claim) Downgrade() {
 	c.primitive = node.Reader
 }
 
-// Verify checks that a majority still has the claim.
+// Verify checks that a majority still has the claim or a copy of it.
 func (c *Claim) Verify(ctx context.Context) Result {
-	r := c.engine.startRound(c.newOp(node.Verify, 0), nil)
+	r, op := c.engine.newRound(), c.newOp(node.Verify, 0)
+	for i, n := range c.engine.nodes {
+		r.send(n, i, op, verification{r})
+	}
 	res := r.wait(ctx, c.req.Timeout)
 	if !res.Won() {
 		r.dropQueued()
 	}
 	return res
+}
+
+// verification is a round in which a copy counts as a grant.
+type verification struct{ round *round }
+
+// Reply implements [node.Receiver].
+func (r verification) Reply(call *node.Call) {
+	v := r.round.engine.observeReply(call)
+	if v.Copied {
+		v.Verdict = node.Granted
+	}
+	r.round.countVote(v.Verdict)
 }
 
 // newTimedOp is newOp for an operation that carries the client's time.

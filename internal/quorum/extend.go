@@ -14,13 +14,13 @@ func (c *Claim) Extend(ttl time.Duration) *Extension {
 	c.mu.Lock() // late replies to the acquire read longestTTL
 	c.longestTTL = max(c.longestTTL, ttl)
 	c.mu.Unlock()
-	return c.startExtension(ttl)
+	return c.startExtension(ttl, true)
 }
 
-func (c *Claim) startExtension(ttl time.Duration) *Extension {
+func (c *Claim) startExtension(ttl time.Duration, first bool) *Extension {
 	e := c.engine
 	c.lastRound++
-	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), number: c.lastRound}
+	x := &Extension{claim: c, ttl: ttl, start: e.clock.Now(), round: e.newRound(), number: c.lastRound, first: first}
 	x.latest, x.repair = x, c.newTimedOp(node.Repair, ttl, x.start)
 	op := c.newTimedOp(node.Extend, ttl, x.start)
 	for i, n := range e.nodes {
@@ -31,6 +31,9 @@ func (c *Claim) startExtension(ttl time.Duration) *Extension {
 
 // Extension is an extension in flight. Once a majority has confirmed it, it repairs every node that reports the claim
 // missing, even in a late reply. Repairs do not count as votes.
+//
+// Copies of a long lock count toward that majority in the first round, as they show that the lease was not lost. They
+// keep their old expiry, so the round is then repeated without them, after the repairs.
 type Extension struct {
 	claim  *Claim
 	ttl    time.Duration
@@ -38,8 +41,11 @@ type Extension struct {
 	round  *round
 	number int // of the round, among those of the claim
 	repair *node.Op
+	first  bool // the round is not a repetition
 
-	// A slow round is repeated: see overlap. Only the caller's goroutine uses these fields.
+	countedCopy bool // guarded by claim.mu
+
+	// A round that counted a copy is repeated, as is a slow one: see overlap. Only the caller's goroutine uses these.
 	latest    *Extension // the last repetition, or the extension itself
 	repeats   int
 	grants    overlap
@@ -58,7 +64,7 @@ func (x *Extension) Decided() <-chan struct{} { return x.latest.round.decided }
 // elapsed is the time since it began. Ready starts another round if the last one needs confirmation.
 func (x *Extension) Ready(elapsed time.Duration) bool {
 	for x.latest.round.isDecided() {
-		if !x.repeatIfSlow() {
+		if !x.repeatIfUnconfirmed() {
 			return true
 		}
 	}
@@ -69,18 +75,25 @@ func (x *Extension) Ready(elapsed time.Duration) bool {
 	return elapsed >= timeout && (elapsed >= connectTimeoutFactor*timeout || !x.latest.round.isConnecting())
 }
 
-// repeatIfSlow starts another round if the last one was won but needs confirmation, and reports whether it did.
+// repeatIfUnconfirmed starts another round if the last was won but needs confirmation, and reports whether it did.
 // It gives up after a repetition for each node, as a node that keeps restarting could prolong the lock forever.
-func (x *Extension) repeatIfSlow() bool {
+func (x *Extension) repeatIfUnconfirmed() bool {
 	if x.final || !x.latest.round.isWon() {
 		return false
 	}
-	x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start)
+	x.confirmed = x.grants.confirmedBy(x.claim, x.latest.round, x.latest.start) && !x.latest.restsOnCopy()
 	if x.final = x.confirmed || x.repeats == len(x.round.calls); !x.final {
 		x.repeats++
-		x.latest = x.claim.startExtension(x.ttl)
+		x.latest = x.claim.startExtension(x.ttl, false)
 	}
 	return !x.final
+}
+
+// restsOnCopy reports whether a copy has helped to win the round. When it returns, the repairs have been sent.
+func (x *Extension) restsOnCopy() bool {
+	x.claim.mu.Lock()
+	defer x.claim.mu.Unlock()
+	return x.countedCopy
 }
 
 // Wait blocks until the extension is decided, it times out, or ctx is done. The extension succeeds only if a majority
@@ -101,7 +114,7 @@ func (x *Extension) awaitLastRound(ctx context.Context) Result {
 			r.dropQueued()
 			return res
 		}
-		if !x.repeatIfSlow() {
+		if !x.repeatIfUnconfirmed() {
 			res = e.withValidity(res, x.ttl, x.start)
 			res.Late = res.Late || !x.confirmed
 			return res
@@ -116,8 +129,11 @@ func (x *Extension) Reply(call *node.Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counted := c.extensionVote(call.Node, v).Verdict
-	if counted == node.Granted {
+	switch {
+	case counted == node.Granted:
 		c.recordGrant(call.Node, x.number)
+	case v.Copied && x.first && !x.round.isWon():
+		counted, x.countedCopy = node.Granted, true
 	}
 	x.round.countVote(counted)
 	if v.Verdict != node.Unknown {

@@ -9,7 +9,10 @@ import (
 // acquireRound is the number of a claim's first round. Those of its confirmation and extensions follow.
 const acquireRound = 1
 
-var errRecentLoss = errors.New("it lost data less than a second ago, so its vote does not count yet")
+var (
+	errRecentLoss = errors.New("it lost data less than a second ago, so its vote does not count yet")
+	errOnlyCopy   = errors.New("it has only a copy of the lock, and has not been repaired yet")
+)
 
 // extensionVote returns how the reply v of node i counts. The caller holds mu.
 //
@@ -18,6 +21,9 @@ var errRecentLoss = errors.New("it lost data less than a second ago, so its vote
 func (c *Claim) extensionVote(i int, v node.Vote) node.Vote {
 	if v.RecentLoss && c.states[i].grantedRound < c.validRound {
 		return node.Failed(errRecentLoss, false)
+	}
+	if v.Copied {
+		return node.Failed(errOnlyCopy, false)
 	}
 	return v
 }

@@ -102,9 +102,12 @@ func (rel *nodeRelease) Reply(c *node.Call) {
 	retries := &e.releaseRetries[rel.node]
 	settled := rel.isSettled(c, v)
 	if rel.round != nil {
-		if v.Verdict == node.Refused && settled {
+		switch {
+		case v.Copied && settled:
+			rel.round.countVote(node.Granted)
+		case v.Verdict == node.Refused && settled:
 			rel.round.countAbsent()
-		} else {
+		default:
 			rel.round.countVote(v.Verdict)
 		}
 		rel.round = nil

@@ -20,7 +20,7 @@ func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 		c.Op = withStoredTicket(*op)
 	}
 	switch {
-	case v.Verdict != node.Granted:
+	case v.Verdict != node.Granted && !v.Copied: // a release has removed the copy, so only this reply shows it
 		p.resends = append(p.resends, c)
 	case setsLock(op):
 		p.cancelResends(op.Holder)

@@ -95,6 +95,22 @@ func TestResend_SkipsRepairOfReleasedLock(t *testing.T) {
 	})
 }
 
+// The release has removed the copy, so its repetition would report a lost lease.
+func TestResend_KeepsReplyAboutCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, server := newPipeConn(t)
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		release := call(nil, node.Release, "x", "a")
+		p.send([]*node.Call{call(nil, node.Extend, "y", "b"), release}, false)
+		_, _ = io.WriteString(server, "-NOSCRIPT\r\n*1\r\n:4\r\n")
+		synctest.Wait()
+		if v, _ := release.Vote(); !v.Copied {
+			t.Errorf("release: %+v", v)
+		}
+		p.close()
+	})
+}
+
 // The server lacks the script of the rollback, so it first refuses the acquire behind it.
 func TestResend_AcquireRemovesItsTicket(t *testing.T) {
 	s := redistest.Start(t, 1)[0]

@@ -17,6 +17,7 @@ const (
 	codeGranted     = 1  // the bare code, unless the script documents a list
 	codeOutbid      = 2  // {code, counter}: the token may have been issued already
 	codeAhead       = 3  // {code, time left, index of the name}: another waiter's ticket or reservation comes first
+	codeCopied      = 4  // {code}: the master lacks the holder's long lock, but has a copy of it
 	codeTombstoned  = -1 // {code}: the call arrived after its rollback
 	codeQuarantined = -2 // {code, time left, age, state}: the master does not vote
 )
@@ -47,6 +48,7 @@ var constants = map[string]any{
 	"CODE_GRANTED":        codeGranted,
 	"CODE_OUTBID":         codeOutbid,
 	"CODE_AHEAD":          codeAhead,
+	"CODE_COPIED":         codeCopied,
 	"CODE_TOMBSTONED":     codeTombstoned,
 	"CODE_QUARANTINED":    codeQuarantined,
 	"QUARANTINE_OLD":      quarantineOld,

@@ -82,6 +82,9 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeTombstoned && len(n) == 1:
 		v.Reason = node.Tombstoned
 		return v, op.Kind == node.Acquire || op.Kind == node.Repair
+	case code == codeCopied && len(n) == 1:
+		v.Reason, v.Copied = node.Missing, true
+		return v, mayBeMissing(op)
 	case code == codeOutbid && len(n) == 2:
 		v.Reason, v.Number = node.Outbid, n[1]
 		return v, op.Kind == node.Raise
@@ -117,7 +120,7 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 	}
 	if holder == "" && n[0] == pttlMissing {
 		v.Reason = node.Missing
-		return v, op.Replaces != "" || op.Kind != node.Acquire && op.Kind != node.Repair
+		return v, mayBeMissing(op)
 	}
 	v.TTL = millis(n[0])
 	if op.Kind == node.Acquire {
@@ -125,6 +128,11 @@ func decodeRefusal(op *node.Op, holder string, n []int64) (node.Vote, bool) {
 		return v, isIndex(n[3])
 	}
 	return v, true
+}
+
+// mayBeMissing reports whether op can be refused because the lock has no holder.
+func mayBeMissing(op *node.Op) bool {
+	return op.Replaces != "" || op.Kind != node.Acquire && op.Kind != node.Repair
 }
 
 // decodeRestartState reads the reply to a Check.

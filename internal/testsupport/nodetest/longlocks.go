@@ -56,8 +56,8 @@ func checkLongLocks(t *testing.T, n node.Node, p node.Primitive) {
 		Ask(n, &reloaded)
 	}
 	want("after the copy", 1, 2)
-	if v := step(node.Verify, true); v.Reason != node.Missing {
-		t.Errorf("%v: a copy counts for its holder: %+v", p, v)
+	if v := step(node.Verify, true); v.Reason != node.Missing || !v.Copied {
+		t.Errorf("%v: the holder of a copy gets %+v", p, v)
 	}
 	step(node.Release, true)
 	want("after the release", 0, 0)

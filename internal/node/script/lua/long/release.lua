@@ -3,8 +3,8 @@
 
 local locks = 0 -- offset in KEYS, as in mutex/release.lua: only a mutex has a minimum hold
 
-local reply = step(KEYS, stepArgs)
 local now = clock()
+local reply = markCopied(step(KEYS, stepArgs), now)
 local quarantine = quarantineState()
 local released = RELEASED_PREFIX .. holder
 

@@ -31,6 +31,21 @@ local function dropCopies(key, now)
   return left
 end
 
+-- markCopied replaces a reply that the lock is missing with {CODE_COPIED} if the holder has a copy of every name.
+local function markCopied(reply, now)
+  if type(reply) ~= 'table' or reply[2] ~= '' then
+    return reply
+  end
+  for i = 1, names do
+    local key = KEYS[copies + i]
+    local ends = redis.call('ZSCORE', key, mode .. ' ' .. holder) or redis.call('ZSCORE', key, 'W ' .. holder)
+    if not ends or tonumber(ends) < now then
+      return reply
+    end
+  end
+  return {CODE_COPIED}
+end
+
 local function quarantineState() return string.match(redis.call('GET', record) or '', ' (%a+) ') end
 
 -- correctCopies stores a field of RECORD:released if copies may still be in flight.

@@ -1,7 +1,7 @@
 -- Runs a step other than release, and updates the index. See step.lua.
 
-local reply = step(KEYS, stepArgs)
 local now = clock()
+local reply = markCopied(step(KEYS, stepArgs), now)
 local granted = type(reply) == 'number' or reply[1] == CODE_GRANTED
 local final = mode ~= 'W' and mode ~= '-1' -- a reader stays a reader, and a final slot does not change
 if not granted and (mode == '-1' or reply[1] == CODE_QUARANTINED) then -- a failed acquire

@@ -19,8 +19,9 @@ func (p *pipelinedConn) answerOrResend(c *node.Call, v node.Vote, resend bool) {
 	if v.Ticket > 0 && op.Ticket != nil && op.Ticket.New {
 		c.Op = withStoredTicket(*op)
 	}
+	removedCopy := op.Kind == node.Release && v.Copied // a repetition would not find it
 	switch {
-	case v.Verdict != node.Granted && !v.Copied: // a release has removed the copy, so only this reply shows it
+	case v.Verdict != node.Granted && !removedCopy:
 		p.resends = append(p.resends, c)
 	case setsLock(op):
 		p.cancelResends(op.Holder)

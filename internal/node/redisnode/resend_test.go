@@ -95,15 +95,18 @@ func TestResend_SkipsRepairOfReleasedLock(t *testing.T) {
 	})
 }
 
-// The release has removed the copy, so its repetition would report a lost lease.
-func TestResend_KeepsReplyAboutCopy(t *testing.T) {
+// The extension must see its repair. The release has removed the copy, so its repetition would report a lost lease.
+func TestResend_RepliesAboutCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, server := newPipeConn(t)
 		go func() { _, _ = io.Copy(io.Discard, server) }()
-		release := call(nil, node.Release, "x", "a")
-		p.send([]*node.Call{call(nil, node.Extend, "y", "b"), release}, false)
-		_, _ = io.WriteString(server, "-NOSCRIPT\r\n*1\r\n:4\r\n")
+		extend, release := call(nil, node.Extend, "y", "b"), call(nil, node.Release, "x", "a")
+		p.send([]*node.Call{call(nil, node.Repair, "y", "b"), extend, release}, false)
+		_, _ = io.WriteString(server, "-NOSCRIPT\r\n*1\r\n:4\r\n*1\r\n:4\r\n")
 		synctest.Wait()
+		if !slices.Contains(p.resends, extend) {
+			t.Error("the extension is not resent")
+		}
 		if v, _ := release.Vote(); !v.Copied {
 			t.Errorf("release: %+v", v)
 		}

@@ -18,7 +18,7 @@ var transportMutants = []mutant{
 		"p.cancelResends(op.Holder)\n\t\tc.Answer(v)", "c.Answer(v)",
 		test(redisnode, "TestResend_SkipsSupersededAcquire")},
 	{"pipeline: a resent repair undoes a granted release", redisnode + "resend.go",
-		"op.Kind == node.Release", "false",
+		"if op.Kind == node.Release", "if false",
 		test(redisnode, "TestResend_SkipsRepairOfReleasedLock")},
 	{"pipeline: a granted repair is repeated", redisnode + "resend.go",
 		" || op.Kind == node.Repair", "",

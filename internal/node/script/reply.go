@@ -91,14 +91,25 @@ func decodeList(op *node.Op, reply []any) (node.Vote, bool) {
 	case code == codeAhead && len(n) == 5:
 		v.Reason, v.TTL, v.NameIndex, v.Ticket, v.Position = node.Ahead, millis(n[1]), int(n[2]), n[3], int(n[4])
 		return v, op.Kind == node.Acquire && isIndex(n[2]) && isIndex(n[4])
-	case code == codeGranted && len(n) == 2:
-		v.Verdict, v.RecentLoss, v.Unresolved = node.Granted, true, n[1] != quarantineResolved
+	case code == codeGranted:
+		return decodeGrantList(op, n)
+	default:
+		return node.Vote{}, false
+	}
+}
+
+// decodeGrantList reads a list that begins with codeGranted.
+func decodeGrantList(op *node.Op, n []int64) (node.Vote, bool) {
+	v := node.Vote{Verdict: node.Granted}
+	switch {
+	case len(n) == 2:
+		v.RecentLoss, v.Unresolved = true, n[1] != quarantineResolved
 		return v, op.Kind == node.Extend
-	case code == codeGranted && len(n) == 3, code == codeGranted && len(n) == 4 && op.Kind == node.Acquire:
-		v.Verdict, v.Number, v.Slot, v.LastSlot = node.Granted, n[1], int(n[2]), len(n) == 4
+	case len(n) == 3, len(n) == 4 && op.Kind == node.Acquire:
+		v.Number, v.Slot, v.LastSlot = n[1], int(n[2]), len(n) == 4
 		return v, op.Kind == node.Acquire && op.Primitive != node.Mutex && n[1] > 0 && isIndex(n[2])
-	case code == codeGranted && len(n) == 4:
-		v.Verdict, v.Ticket, v.Position, v.Free = node.Granted, n[1], int(n[2]), n[3] == 1
+	case len(n) == 4:
+		v.Ticket, v.Position, v.Free = n[1], int(n[2]), n[3] == 1
 		return v, op.Kind == node.Enqueue && n[1] > 0 && isIndex(n[2])
 	default:
 		return node.Vote{}, false

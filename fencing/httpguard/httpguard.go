@@ -46,6 +46,7 @@ func Token(r *http.Request) (fencing.Token, error) {
 //
 //   - 400 Bad Request if the token is missing or malformed.
 //   - 412 Precondition Failed if the token is stale. Retrying cannot help.
+//   - 500 Internal Server Error if the name is empty, which would put all resources under one token.
 //   - 503 Service Unavailable if the check failed. The cause is not disclosed; wrap the guard to log it.
 func Middleware(guard fencing.Guard, name func(*http.Request) string) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
@@ -55,7 +56,12 @@ func Middleware(guard fencing.Guard, name func(*http.Request) string) func(http.
 				http.Error(w, err.Error(), http.StatusBadRequest)
 				return
 			}
-			switch err := guard.Check(r.Context(), name(r), token); {
+			resource := name(r)
+			if resource == "" {
+				http.Error(w, "httpguard: the name of the resource is empty", http.StatusInternalServerError)
+				return
+			}
+			switch err := guard.Check(r.Context(), resource, token); {
 			case err == nil:
 				next.ServeHTTP(w, r)
 			case errors.Is(err, fencing.ErrStale):

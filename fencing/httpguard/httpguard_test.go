@@ -75,6 +75,17 @@ func TestMiddleware_HidesGuardFailure(t *testing.T) {
 	}
 }
 
+// Outside the ServeMux, PathValue is empty for every resource.
+func TestMiddleware_RejectsEmptyName(t *testing.T) {
+	fenced := httpguard.Middleware(fencing.NewMemoryGuard(), func(r *http.Request) string { return r.PathValue("name") })
+	r, w := httptest.NewRequest(http.MethodPut, "/report", http.NoBody), httptest.NewRecorder()
+	httpguard.SetToken(r, 33)
+	fenced(http.NotFoundHandler()).ServeHTTP(w, r)
+	if w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "empty") {
+		t.Errorf("status %d, %q; want 500 and the cause", w.Code, w.Body)
+	}
+}
+
 func TestToken_RoundTrip(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPut, "/", http.NoBody)
 	for _, want := range []fencing.Token{33, 34} {

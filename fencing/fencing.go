@@ -55,6 +55,11 @@ var ErrStale = errors.New("fencing: stale token")
 // [errors.Is].
 var ErrInvalid = errors.New("fencing: invalid argument")
 
+// ErrConflict indicates that the database has aborted a transaction because of a concurrent one: a serialization
+// failure, a deadlock, or MariaDB's "Record has changed since last read". Roll back and repeat the transaction. Compare
+// with [errors.Is]; the driver's error is wrapped too.
+var ErrConflict = errors.New("fencing: transaction conflict")
+
 // invalidError matches ErrInvalid without repeating its text.
 type invalidError string
 
@@ -75,16 +80,12 @@ func checkArgs(ctx context.Context, name string, t Token) error {
 	return nil
 }
 
-// compareTokens returns the result of checking t, given the highest token stored after the attempt to record t.
+// compareTokens returns the result of checking t, given the highest token after t was recorded.
 func compareTokens(name string, t, highest Token) error {
-	switch {
-	case highest == t:
-		return nil
-	case highest > t:
+	if highest != t {
 		return fmt.Errorf("%w: %q: %d is lower than %d, the highest seen", ErrStale, name, t, highest)
-	default:
-		return uncheckedError(name, t, fmt.Errorf("the storage has remembered %d instead", highest))
 	}
+	return nil
 }
 
 func uncheckedError(name string, t Token, err error) error {

@@ -2,75 +2,22 @@ package fencing
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 	"unicode/utf8"
 )
-
-// Dialect identifies the SQL dialect of a [SQLGuard].
-type Dialect int
-
-const (
-	// PostgreSQL is PostgreSQL 9.5 or newer. It cannot store names with NUL or invalid UTF-8; checking one fails
-	// with [ErrInvalid].
-	PostgreSQL Dialect = iota + 1
-	// SQLite is SQLite 3.35 or newer.
-	SQLite
-	// MySQL is MySQL 5.7 or newer, and MariaDB 10.2 or newer.
-	MySQL
-)
-
-// defaultTable is the table name used in dialects. SQLGuard.statements substitutes the configured name.
-const defaultTable = "fencing_tokens"
-
-// statements holds the SQL for one dialect.
-type statements struct {
-	create string // creates the table if it does not exist
-	raise  string // stores the token if it is higher, and returns the highest if the dialect supports it
-	read   string // returns the highest token, if raise cannot
-}
-
-// In every dialect, raise locks the name's row until the transaction ends, even if the row is new or unchanged.
-var dialects = map[Dialect]statements{
-	PostgreSQL: {
-		// Concurrent CREATE TABLE IF NOT EXISTS statements can fail, so an advisory lock serializes them.
-		create: `DO $$ BEGIN
-	PERFORM pg_advisory_xact_lock(hashtext('fencing_tokens'));
-	CREATE TABLE IF NOT EXISTS fencing_tokens (name text PRIMARY KEY, token bigint NOT NULL);
-END $$`,
-		raise: `INSERT INTO fencing_tokens AS seen (name, token) VALUES ($1, $2)
-ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token) RETURNING token`,
-	},
-	SQLite: {
-		create: `CREATE TABLE IF NOT EXISTS fencing_tokens (name text NOT NULL PRIMARY KEY, token integer NOT NULL)`,
-		raise: `INSERT INTO fencing_tokens AS seen (name, token) VALUES (?, ?)
-ON CONFLICT (name) DO UPDATE SET token = max(seen.token, excluded.token) RETURNING token`,
-	},
-	MySQL: {
-		// A text column would ignore case, accents and trailing spaces. InnoDB limits keys to 3072 bytes.
-		create: `
-CREATE TABLE IF NOT EXISTS fencing_tokens (name varbinary(3072) PRIMARY KEY, token bigint NOT NULL) ENGINE=InnoDB
-`,
-		raise: `INSERT INTO fencing_tokens (name, token) VALUES (?, ?)
-ON DUPLICATE KEY UPDATE token = greatest(token, VALUES(token))`,
-		// Without FOR UPDATE, a transaction could read a stale token from its snapshot. LAST_INSERT_ID would also
-		// return the token, but would hide the silent truncation of long names outside strict mode.
-		read: `SELECT token FROM fencing_tokens WHERE name = ? FOR UPDATE`,
-	},
-}
-
-// validTableName matches identifiers that need no quoting. PostgreSQL truncates identifiers to 63 bytes, so longer
-// names could collide.
-var validTableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
 
 // SQLGuard is a [Guard] that stores tokens in a SQL table, next to the data they protect. It is safe for concurrent use
 // by any number of goroutines and processes.
 //
-// The table has one row per name. Rows are never deleted, since a missing row would admit a stale token.
+// The table has one row per name. Rows are never deleted, since a missing row would admit a stale token. If the table
+// cannot guard a name, for lack of a unique key, a 64-bit column or transactions, the check fails with [ErrInvalid].
 //
 // SQLite allows one writer at a time. Set PRAGMA busy_timeout, or concurrent checks fail immediately with a driver
 // error.
@@ -79,15 +26,19 @@ type SQLGuard struct {
 	dialect   Dialect
 	table     string
 	txOptions *sql.TxOptions
+
+	engineChecked *atomic.Bool // shared by the copies that use the same table
 }
 
 var _ Guard = (*SQLGuard)(nil)
+
+var errNoDB = invalidError("the guard has no database: pass one to NewSQLGuard, or use CheckTx")
 
 // NewSQLGuard returns a guard backed by db. It does no I/O and does not take ownership of db, which may be nil if the
 // guard is used only with [CheckTx]. The table must exist before the first check; see [SQLGuard.EnsureSchema]. If the
 // dialect is unknown, the guard's operations fail with [ErrInvalid].
 func NewSQLGuard(db *sql.DB, d Dialect) *SQLGuard {
-	return &SQLGuard{db: db, dialect: d, table: defaultTable}
+	return &SQLGuard{db: db, dialect: d, table: defaultTable, engineChecked: new(atomic.Bool)}
 }
 
 // WithTable returns a copy of g that uses the named table instead of fencing_tokens. Tokens are not carried over.
@@ -97,7 +48,7 @@ func NewSQLGuard(db *sql.DB, d Dialect) *SQLGuard {
 // "billing.tokens". With any other name, the guard's operations fail with [ErrInvalid].
 func (g *SQLGuard) WithTable(name string) *SQLGuard {
 	clone := *g
-	clone.table = name
+	clone.table, clone.engineChecked = name, new(atomic.Bool)
 	return &clone
 }
 
@@ -108,24 +59,56 @@ func (g *SQLGuard) WithTxOptions(opts *sql.TxOptions) *SQLGuard {
 	return &clone
 }
 
-// EnsureSchema creates the guard's table if it does not exist. It may be called at every startup, by several processes
-// concurrently, and requires permission to create tables. To create the table in a migration instead, see
+// EnsureSchema creates the guard's table if it does not exist, and verifies it by checking tokens in a transaction that
+// is rolled back. It returns nil if the table works, even without permission to create tables. If the table cannot
+// guard, the error matches [ErrInvalid]; an existing table is never altered.
+//
+// It may be called at every startup, by several processes concurrently. To create the table in a migration, see
 // docs/fencing.md.
 func (g *SQLGuard) EnsureSchema(ctx context.Context) error {
 	s, err := g.statements()
 	if err != nil {
 		return err
 	}
-	if _, err := g.db.ExecContext(ctx, s.create); err != nil {
-		return fmt.Errorf("fencing: table %s: %w", g.table, err)
+	if g.db == nil {
+		return errNoDB
 	}
-	return nil
+	_, createErr := g.db.ExecContext(ctx, s.create)
+	err = retryConflicts(func() error { return g.tryTable(ctx) })
+	switch {
+	case err == nil, errors.Is(err, ErrInvalid):
+		return err
+	case createErr != nil:
+		return fmt.Errorf("fencing: table %s can be neither created (%w) nor used: %w", g.table, createErr, err)
+	default:
+		return fmt.Errorf("fencing: table %s cannot be used: %w", g.table, err)
+	}
+}
+
+// tryTable verifies that the table accepts a realistic token and then rejects a lower one. It records nothing.
+func (g *SQLGuard) tryTable(ctx context.Context) error {
+	name := rand.Text()[:16]               // random, so that the trial waits for no holder and no other trial
+	t := Token(time.Now().UnixMicro() | 1) // odd, so that a column that rounds is noticed
+	tx, err := g.WithTxOptions(nil).begin(ctx, []string{name}, t)
+	if err == nil {
+		defer func() { _ = tx.Rollback() }()
+		if err = g.check(ctx, name, t-1, drainingQuery(ctx, tx)); errors.Is(err, ErrStale) {
+			return nil
+		}
+	}
+	if err == nil || errors.Is(err, ErrStale) {
+		return g.tableError("does not keep the highest token exactly")
+	}
+	return err
 }
 
 // Check implements [Guard]. A newer holder may write between the check and the caller's write; use [SQLGuard.Tx] or
 // [CheckTx] to make the two atomic.
 func (g *SQLGuard) Check(ctx context.Context, name string, t Token) error {
-	return g.check(ctx, name, t, drainingQuery(ctx, g.db))
+	if g.db == nil {
+		return errNoDB
+	}
+	return retryConflicts(func() error { return g.check(ctx, name, t, drainingQuery(ctx, g.db)) })
 }
 
 // CheckAll is like [SQLGuard.Check] for several names, in one transaction. It returns nil if t was accepted for every
@@ -135,16 +118,8 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 	if len(names) == 0 {
 		return nil
 	}
-	names = slices.Sorted(slices.Values(names))
-	// As in Check, the default isolation level applies. A stricter one would only add serialization failures.
-	return g.WithTxOptions(nil).Tx(ctx, names[0], t, func(tx *sql.Tx) error {
-		for _, name := range names[1:] {
-			if err := g.check(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	// As in Check, the default isolation level applies. A stricter one would only add conflicts.
+	return g.WithTxOptions(nil).transact(ctx, slices.Sorted(slices.Values(names)), t, func(*sql.Tx) error { return nil })
 }
 
 // Tx checks t and calls fn in one transaction, which it commits if fn returns nil. Other checks of name block until the
@@ -158,21 +133,24 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 // pauses inside fn, the next holder blocks until the database ends the session. Bound that with
 // idle_in_transaction_session_timeout on PostgreSQL or idle_transaction_timeout on MariaDB. SQLite has no such limit.
 //
-// The default isolation level is sufficient; [SQLGuard.WithTxOptions] selects another. A check that had to wait may
-// fail with SQLSTATE 40001 and should then be retried. This happens on PostgreSQL above READ COMMITTED, and on MySQL
-// when several transactions wait for a new name and the first rolls back.
+// The default isolation level is sufficient; [SQLGuard.WithTxOptions] selects another. If the check conflicts with
+// another transaction, Tx starts over until ctx is done. It calls fn at most once, so a conflict at the commit is
+// returned, as [ErrConflict].
 func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx) error) error {
-	if err := checkArgs(ctx, name, t); err != nil {
+	return g.transact(ctx, []string{name}, t, fn)
+}
+
+// transact is Tx for one or more names.
+func (g *SQLGuard) transact(ctx context.Context, names []string, t Token, fn func(*sql.Tx) error) error {
+	var tx *sql.Tx
+	err := retryConflicts(func() (err error) {
+		tx, err = g.begin(ctx, names, t)
 		return err
-	}
-	tx, err := g.db.BeginTx(ctx, g.txOptions)
+	})
 	if err != nil {
-		return uncheckedError(name, t, err)
+		return err
 	}
 	defer func() { _ = tx.Rollback() }() // no-op after a commit
-	if err := g.check(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
-		return err
-	}
 	if err := fn(tx); err != nil {
 		return err
 	}
@@ -180,9 +158,40 @@ func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx
 		if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil {
 			err = ctx.Err() // the cause of the rollback
 		}
-		return fmt.Errorf("fencing: %q: commit with token %d: %w", name, t, err)
+		return fmt.Errorf("fencing: %q: commit with token %d: %w", names[0], t, g.classify(err))
 	}
 	return nil
+}
+
+// begin returns a new transaction in which t was accepted for all names.
+func (g *SQLGuard) begin(ctx context.Context, names []string, t Token) (*sql.Tx, error) {
+	if err := checkArgs(ctx, names[0], t); err != nil {
+		return nil, err
+	}
+	if g.db == nil {
+		return nil, errNoDB
+	}
+	tx, err := g.db.BeginTx(ctx, g.txOptions)
+	if err != nil {
+		return nil, uncheckedError(names[0], t, err)
+	}
+	for _, name := range names {
+		if err := g.checkInTx(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
+			_ = tx.Rollback()
+			return nil, err
+		}
+	}
+	return tx, nil
+}
+
+// retryConflicts repeats attempt while it fails with ErrConflict. It needs no pause, because each conflict means that
+// another transaction has made progress.
+func retryConflicts(attempt func() error) error {
+	for {
+		if err := attempt(); !errors.Is(err, ErrConflict) {
+			return err
+		}
+	}
 }
 
 // CheckTx checks t within an existing transaction. queryRow is the transaction's single-row query method:
@@ -192,29 +201,49 @@ func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx
 //	fencing.CheckTx(ctx, guard, tx.QueryRow, name, token)                           // pgx, river
 //
 // Call CheckTx before any read. The check may wait for an earlier holder, which makes preceding reads stale. Under
-// REPEATABLE READ, the MySQL default, a preceding read fixes the snapshot and makes later reads stale too; PostgreSQL
-// fails the check with SQLSTATE 40001 instead.
+// REPEATABLE READ, the MySQL default, a preceding read fixes the snapshot and makes later reads stale too. PostgreSQL,
+// and MariaDB with innodb_snapshot_isolation, fail the check with [ErrConflict] instead.
 //
 // If CheckTx returns nil, t is the highest token for name and is recorded on commit; other checks of name block until
-// the transaction ends. Otherwise the caller must roll back. See [Guard] for the errors and [SQLGuard.Tx] for when to
-// retry.
+// the transaction ends. Otherwise the caller must roll back. After [ErrConflict], it should repeat the whole
+// transaction. See [Guard] for the other errors.
 func CheckTx[Row interface{ Scan(dest ...any) error }](
 	ctx context.Context, g *SQLGuard, queryRow func(ctx context.Context, query string, args ...any) Row,
 	name string, t Token,
 ) error {
-	return g.check(ctx, name, t, func(query string, args ...any) (highest Token, err error) {
-		err = queryRow(ctx, query, args...).Scan(&highest)
-		if errors.Is(err, sql.ErrNoRows) {
-			return 0, nil
+	return g.checkInTx(ctx, name, t, func(query string, args []any, dest ...any) error {
+		if err := queryRow(ctx, query, args...).Scan(dest...); !errors.Is(err, sql.ErrNoRows) {
+			return err
 		}
-		return highest, err
+		return nil
 	})
 }
 
-// A tokenQuery runs a statement and returns the token it selects, or 0 if there is no row.
-type tokenQuery func(query string, args ...any) (Token, error)
+// A rowQuery runs a statement and scans the row that it selects, if any, into dest.
+type rowQuery func(query string, args []any, dest ...any) error
 
-func (g *SQLGuard) check(ctx context.Context, name string, t Token, queryToken tokenQuery) error {
+// checkInTx is check for a transaction, which relies on the row staying locked.
+func (g *SQLGuard) checkInTx(ctx context.Context, name string, t Token, query rowQuery) error {
+	if err := g.check(ctx, name, t, query); err != nil || dialects[g.dialect].show == "" || g.engineChecked.Load() {
+		return err
+	}
+	s, err := g.statements()
+	if err != nil {
+		return err
+	}
+	// A view, or a role with column privileges only, hides the definition but can guard. Any other failure has ended
+	// the connection, and with it the transaction.
+	var table, definition string
+	if query(s.show, nil, &table, &definition) == nil {
+		if match := nontransactionalEngine.FindStringSubmatch(definition); match != nil {
+			return g.tableError("needs transactions, which " + match[1] + " lacks: use ENGINE=InnoDB")
+		}
+		g.engineChecked.Store(true)
+	}
+	return nil
+}
+
+func (g *SQLGuard) check(ctx context.Context, name string, t Token, query rowQuery) error {
 	if err := checkArgs(ctx, name, t); err != nil {
 		return err
 	}
@@ -225,14 +254,22 @@ func (g *SQLGuard) check(ctx context.Context, name string, t Token, queryToken t
 	if g.dialect == PostgreSQL && (strings.ContainsRune(name, 0) || !utf8.ValidString(name)) {
 		return invalidf("%q: PostgreSQL cannot store a name with NUL or invalid UTF-8: encode it, such as in hex", name)
 	}
-	highest, err := queryToken(s.raise, name, int64(t))
+	var highest Token
+	err = query(s.raise, []any{name, int64(t)}, &highest)
 	if err == nil && s.read != "" {
-		highest, err = queryToken(s.read, name)
+		err = query(s.read, []any{name}, &highest)
 	}
-	if err != nil {
-		return uncheckedError(name, t, err)
+	switch {
+	case err != nil:
+		return uncheckedError(name, t, g.classify(err))
+	case highest == duplicateRows:
+		return uncheckedError(name, t, g.tableError(needsKey))
+	case highest < t: // outside strict mode, MySQL silently truncates tokens and names
+		return uncheckedError(name, t, fmt.Errorf("the storage has remembered %d instead: %w",
+			highest, g.tableError(needsBigint+" and room for the whole name")))
+	default:
+		return compareTokens(name, t, highest)
 	}
-	return compareTokens(name, t, highest)
 }
 
 // querier is a *sql.DB or a *sql.Tx.
@@ -240,36 +277,20 @@ type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// drainingQuery returns a tokenQuery that reads each result to the end. Outside a transaction, the statement does not
+// drainingQuery returns a rowQuery that reads each result to the end. Outside a transaction, the statement does not
 // commit until then.
-func drainingQuery(ctx context.Context, db querier) tokenQuery {
-	return func(query string, args ...any) (t Token, _ error) {
+func drainingQuery(ctx context.Context, db querier) rowQuery {
+	return func(query string, args []any, dest ...any) error {
 		rows, err := db.QueryContext(ctx, query, args...)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		defer func() { _ = rows.Close() }() // rows.Err reports any failure
 		for rows.Next() {
-			if err := rows.Scan(&t); err != nil {
-				return 0, err
+			if err := rows.Scan(dest...); err != nil {
+				return err
 			}
 		}
-		return t, rows.Err()
+		return rows.Err()
 	}
-}
-
-// statements validates the configuration and returns the SQL for the guard's dialect and table.
-func (g *SQLGuard) statements() (statements, error) {
-	s, ok := dialects[g.dialect]
-	if !ok {
-		return s, invalidf("%d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
-	}
-	if !validTableName.MatchString(g.table) {
-		return s, invalidf("%q cannot be the name of the table: "+
-			"use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
-	}
-	for _, statement := range []*string{&s.create, &s.raise, &s.read} {
-		*statement = strings.ReplaceAll(*statement, defaultTable, g.table)
-	}
-	return s, nil
 }

@@ -53,6 +53,31 @@ func TestSQLGuard_RejectsInvalidConfig(t *testing.T) {
 	}
 }
 
+func TestSQLGuard_RejectsMissingDatabase(t *testing.T) {
+	ctx, guard := t.Context(), fencing.NewSQLGuard(nil, fencing.MySQL)
+	for _, err := range []error{guard.EnsureSchema(ctx), guard.Check(ctx, "a", 1), guard.Tx(ctx, "a", 1, writeNothing)} {
+		if !errors.Is(err, fencing.ErrInvalid) {
+			t.Errorf("got %v, want ErrInvalid", err)
+		}
+	}
+}
+
+// The function may have effects outside the database, so it must not run twice.
+func TestSQLGuard_TxDoesNotRepeatFunction(t *testing.T) {
+	d := &fakeDB{echo: true, commitErr: errors.New("Error 1213 (40001): Deadlock found")}
+	calls := 0
+	err := fencing.NewSQLGuard(d.open(t), fencing.SQLite).Tx(t.Context(), "a", 7, func(*sql.Tx) error {
+		calls++
+		if calls > 1 {
+			return errTest
+		}
+		return nil
+	})
+	if !errors.Is(err, fencing.ErrConflict) || !errors.Is(err, d.commitErr) {
+		t.Errorf("got %v after %d calls, want ErrConflict and the driver's error", err, calls)
+	}
+}
+
 // A check succeeds only if the database returns the token that was checked.
 func TestSQLGuard_RejectsUnexpectedReply(t *testing.T) {
 	for name, test := range map[string]struct {

@@ -16,8 +16,9 @@ func TestMariaDB(t *testing.T) {
 	testDatabase(t, d)
 	testServer(t, d)
 	for name, test := range map[string]func(*testing.T, database){
-		"a name that is too long is refused":                                 longNames,
-		"one who waits for a new name gets in, others may have to try again": newName,
+		"a name that is too long is refused": longNames,
+		"a view can be the table":            tableBehindView,
+		"all who wait for a new name get in": newName,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -50,7 +51,7 @@ func newName(t *testing.T, d database) {
 	for range waiters {
 		if err := <-answers; err == nil {
 			accepted = append(accepted, "34")
-		} else if !strings.Contains(err.Error(), "40001") {
+		} else {
 			t.Error(err)
 		}
 	}
@@ -69,7 +70,7 @@ func longNames(t *testing.T, d database) {
 			t.Fatal(err)
 		}
 		for _, end := range []string{"a", "b"} {
-			if err := s.guard.Check(t.Context(), strings.Repeat("long", 1000)+end, 1); err == nil || errors.Is(err, fencing.ErrStale) {
+			if err := s.guard.Check(t.Context(), strings.Repeat("long", 1000)+end, 1); !errors.Is(err, fencing.ErrInvalid) {
 				t.Errorf("%s: %v", mode, err)
 			}
 		}

@@ -20,6 +20,7 @@ func testServer(t *testing.T, d database) {
 		"all isolation levels keep the order":                            isolationLevels,
 		"the table may be in another schema":                             otherSchema,
 		"the tokens of old leases can be told by their time":             forgetOld,
+		"a conflict is repeated or reported as one":                      conflicts,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +78,7 @@ func isolationLevels(t *testing.T, d database) {
 		s := d.newStore(t)
 		s.guard = s.guard.WithTxOptions(&sql.TxOptions{Isolation: level})
 		writeMany(t, s, func(err error) {
-			// Only PostgreSQL tells a check that had to wait to try again.
+			// Tx repeats the check, but not the function. PostgreSQL can find a conflict there or at the commit.
 			if d.dialect != fencing.PostgreSQL || !strings.Contains(err.Error(), "40001") {
 				t.Errorf("%v: %v", level, err)
 			}

@@ -33,6 +33,8 @@ func testDatabase(t *testing.T, d database) {
 		"many writers with tokens out of order":                 manyWriters,
 		"a wait ends with its context":                          waitEnds,
 		"a process that was paused cannot write any more":       pausedWriter,
+		"a table that cannot guard is refused":                  defectiveTables,
+		"a table from a migration is accepted":                  migratedTables,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

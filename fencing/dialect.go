@@ -1,0 +1,129 @@
+package fencing
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Dialect identifies the SQL dialect of a [SQLGuard].
+type Dialect int
+
+const (
+	// PostgreSQL is PostgreSQL 9.5 or newer. It cannot store names with NUL or invalid UTF-8; checking one fails
+	// with [ErrInvalid].
+	PostgreSQL Dialect = iota + 1
+	// SQLite is SQLite 3.35 or newer.
+	SQLite
+	// MySQL is MySQL 5.7 or newer, and MariaDB 10.2 or newer.
+	MySQL
+)
+
+// defaultTable is the table name used in dialects. SQLGuard.statements substitutes the configured name.
+const defaultTable = "fencing_tokens"
+
+// statements holds the SQL for one dialect.
+type statements struct {
+	create string // creates the table if it does not exist
+	raise  string // stores the token if it is higher, and returns the highest if the dialect supports it
+	read   string // returns the highest token if raise cannot, or duplicateRows
+	show   string // returns the table's name and definition, if tables can lack transactions
+}
+
+// duplicateRows is the result of statements.read if the name has several rows.
+const duplicateRows = -1
+
+// In every dialect, raise locks the name's row until the transaction ends, even if the row is new or unchanged. The
+// conversions keep the comparison numeric if a migration has declared the column token as text.
+var dialects = map[Dialect]statements{
+	PostgreSQL: {
+		// Concurrent CREATE TABLE IF NOT EXISTS statements can fail, so an advisory lock serializes them.
+		create: `DO $$ BEGIN
+	PERFORM pg_advisory_xact_lock(hashtext('fencing_tokens'));
+	CREATE TABLE IF NOT EXISTS fencing_tokens (name text PRIMARY KEY, token bigint NOT NULL);
+END $$`,
+		raise: `INSERT INTO fencing_tokens AS seen (name, token) VALUES ($1, $2::bigint)
+ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token::bigint, $2::bigint) RETURNING token`,
+	},
+	SQLite: {
+		create: `CREATE TABLE IF NOT EXISTS fencing_tokens (name text NOT NULL PRIMARY KEY, token integer NOT NULL)`,
+		raise: `INSERT INTO fencing_tokens AS seen (name, token) VALUES (?, ?)
+ON CONFLICT (name) DO UPDATE SET token = max(seen.token + 0, excluded.token + 0) RETURNING token`,
+	},
+	MySQL: {
+		// A text column would ignore case, accents and trailing spaces. InnoDB limits keys to 3072 bytes.
+		create: `
+CREATE TABLE IF NOT EXISTS fencing_tokens (name varbinary(3072) PRIMARY KEY, token bigint NOT NULL) ENGINE=InnoDB
+`,
+		raise: `INSERT INTO fencing_tokens (name, token) VALUES (?, ?)
+ON DUPLICATE KEY UPDATE token = greatest(CAST(token AS SIGNED), CAST(VALUES(token) AS SIGNED))`,
+		// Without FOR UPDATE, a transaction could read a stale token from its snapshot. LAST_INSERT_ID would also
+		// return the token, but would hide the silent truncation of long names outside strict mode.
+		// Without a unique key, raise adds a row where the other dialects fail, so the rows are counted.
+		read: `SELECT IF(count(*) > 1, -1, coalesce(max(token), 0)) FROM fencing_tokens WHERE name = ? FOR UPDATE`,
+		// A query of information_schema could fix the snapshot of the caller's transaction.
+		show: `SHOW CREATE TABLE fencing_tokens`,
+	},
+}
+
+// nontransactionalEngine matches the definition of a MySQL table that cannot lock a row until a transaction ends.
+var nontransactionalEngine = regexp.MustCompile(`(?i)\n\) ENGINE=(MyISAM|MRG_MyISAM|Aria|MEMORY|CSV)\b`)
+
+// validTableName matches identifiers that need no quoting. PostgreSQL truncates identifiers to 63 bytes, so longer
+// names could collide.
+var validTableName = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$`)
+
+// statements validates the configuration and returns the SQL for the guard's dialect and table.
+func (g *SQLGuard) statements() (statements, error) {
+	s, ok := dialects[g.dialect]
+	if !ok {
+		return s, invalidf("%d is not a dialect: use PostgreSQL, SQLite or MySQL", g.dialect)
+	}
+	if !validTableName.MatchString(g.table) {
+		return s, invalidf("%q cannot be the name of the table: "+
+			"use up to 63 letters, digits and underscores, as in billing_tokens", g.table)
+	}
+	for _, statement := range []*string{&s.create, &s.raise, &s.read, &s.show} {
+		*statement = strings.ReplaceAll(*statement, defaultTable, g.table)
+	}
+	return s, nil
+}
+
+// mysqlErrorNumber extracts the number from an error of the MySQL driver, whose type has no method that returns it.
+var mysqlErrorNumber = regexp.MustCompile(`\bError (\d{4})\b`)
+
+// classify returns a driver's error, wrapped in ErrConflict or ErrInvalid if its cause is known.
+func (g *SQLGuard) classify(err error) error {
+	var code string // a PostgreSQL SQLSTATE or a MySQL error number
+	var postgres interface{ SQLState() string }
+	if errors.As(err, &postgres) {
+		code = postgres.SQLState()
+	} else if match := mysqlErrorNumber.FindStringSubmatch(err.Error()); match != nil {
+		code = match[1]
+	}
+	switch {
+	case code == "40001", code == "40P01", code == "1213": // serialization failure or deadlock
+		return fmt.Errorf("%w: %w", ErrConflict, err)
+	case code == "1020": // MariaDB with innodb_snapshot_isolation omits the SQLSTATE that retry loops look for
+		return fmt.Errorf("%w (SQLSTATE 40001): %w", ErrConflict, err)
+	case code == "22003", code == "1264":
+		return fmt.Errorf("%w: %w", g.tableError(needsBigint), err)
+	case code == "22001", code == "54000", code == "1406":
+		return fmt.Errorf("%w: %w", g.tableError("cannot store so long a name"), err)
+	case code == "42P10", strings.Contains(err.Error(), "ON CONFLICT clause does not match"): // the text is SQLite's
+		return fmt.Errorf("%w: %w", g.tableError(needsKey), err)
+	default:
+		return err
+	}
+}
+
+const (
+	needsKey    = "needs a primary or unique key on the column name alone"
+	needsBigint = "needs a 64-bit integer in the column token"
+)
+
+// tableError returns an error that matches ErrInvalid and reports a defect of the guard's table.
+func (g *SQLGuard) tableError(defect string) error {
+	return fmt.Errorf("%w: table %s %s", ErrInvalid, g.table, defect)
+}

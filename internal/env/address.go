@@ -11,6 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// maxAddressLen leaves room for a password that is a signed token.
+const maxAddressLen = 64 << 10
+
 var (
 	hostPortPattern = regexp.MustCompile(`^([\w.-]*|\[[[:xdigit:]:.]+\]):\d+(/\d*)?(\?[^@]*)?$`)
 	schemePattern   = regexp.MustCompile(`^(?:redis|valkey)(s?)(?:\+(sentinel|cluster))?$`)
@@ -41,36 +44,70 @@ func splitList(list string) (addresses []string, hasEmpty bool) {
 // parseAddress parses host:port or a URL. Its error quotes no part of address: if that is malformed, any part may
 // belong to the password.
 func parseAddress(address string) (Master, error) {
-	if hostPortPattern.MatchString(address) {
+	if len(address) > maxAddressLen {
+		return Master{}, fmt.Errorf("it has %d bytes, the maximum is %d", len(address), maxAddressLen)
+	}
+	isBare := hostPortPattern.MatchString(address)
+	if isBare {
 		address = "redis://" + address
 	}
 	u, err := url.Parse(address)
-	if err != nil || strings.Contains(address, "#") { // a fragment would cut a password short
-		return Master{}, cmp.Or(syntaxError(address), errEscape)
+	if err == nil {
+		_, err = url.ParseQuery(u.RawQuery) // go-redis would skip a malformed parameter
+	}
+	// A fragment would cut a password short.
+	if err != nil || strings.Contains(address, "#") || strayPattern.MatchString(ipv6Pattern.ReplaceAllString(u.Host, "")) {
+		return Master{}, cmp.Or(syntaxError(address), errors.New("it is not a URL"))
 	}
 	if strings.HasSuffix(u.Host, "]") {
 		u.Host += ":" // go-redis 9.19 doubles the brackets of an IPv6 address without a port
 	}
-	parse := parseServer
+	parse, topology := parseServer, ""
 	if match := schemePattern.FindStringSubmatch(u.Scheme); match != nil {
-		u.Scheme = "redis" + match[1]
-		switch match[2] {
-		case "sentinel":
-			parse = parseSentinel
-		case "cluster":
-			parse = parseCluster
-		}
+		u.Scheme, topology = "redis"+match[1], match[2]
+	}
+	switch topology {
+	case "sentinel":
+		parse = parseSentinel
+	case "cluster":
+		parse = parseCluster
 	}
 	m, err := parse(u.String())
 	if err != nil {
 		return Master{}, cmp.Or(syntaxError(address), componentError(*u, parse))
 	}
-	m.lacksHost = u.Scheme != "unix" && u.Hostname() == ""
+	m.isBare, m.lacksHost = isBare, u.Scheme != "unix" && u.Hostname() == ""
+	m.common = commonParts{u.Scheme == "rediss", topology, u.User.String(), u.RawQuery, m.DB()}
+	if m.DB() < 0 { // go-redis would use database 0
+		return Master{}, errors.New("the database number is negative")
+	}
 	if m.Server == nil {
 		return m, checkTopology(m, u)
 	}
 	return m, nil
 }
+
+// commonParts are the parts of a URL that, in other products, apply to all hosts of scheme://a:1,b:2/db.
+type commonParts struct {
+	useTLS                    bool
+	topology, userinfo, query string
+	db                        int
+}
+
+// checkBareHosts returns an error if a bare host:port differs in its common parts from the address before it. In
+// rediss://a:1,b:2/3, only a would use TLS, and only b database 3.
+func checkBareHosts(masters []Master) error {
+	for i := 1; i < len(masters); i++ {
+		if masters[i].isBare && masters[i].common != masters[i-1].common {
+			return fmt.Errorf("master %d is a bare host:port, and does not share the scheme, credentials, database "+
+				"and parameters of master %d", i+1, i)
+		}
+	}
+	return nil
+}
+
+const bareHostAdvice = "give each master its own URL, as in rediss://a:6379/2,rediss://b:6379/2, " +
+	"and name further Sentinels or cluster nodes with addr=host:port parameters"
 
 func parseServer(address string) (Master, error) {
 	opt, err := redis.ParseURL(address)
@@ -97,14 +134,12 @@ func checkTopology(m Master, u *url.URL) error {
 	switch db := strings.Trim(u.Path, "/"); {
 	case m.lacksHost:
 		return errors.New("the host is missing")
-	case strings.Contains(u.Host, ","):
-		return errSeeds
 	case strings.Contains(db, "@"):
 		return errUserinfo
 	case m.Cluster != nil && db != "" && db != "0":
 		return errors.New("a cluster has only database 0: remove the path")
 	case m.Sentinel != nil && m.Sentinel.MasterName == "":
-		return errMasterName
+		return errors.New("the parameter master_name is missing")
 	case m.Sentinel != nil && u.Port() == "":
 		return errors.New("the Sentinel's port is missing; it is usually 26379")
 	}

@@ -21,8 +21,9 @@ func readNodes(t *testing.T, list string) (*Settings, []Master, error) {
 
 func TestMasters_AcceptsCommonSpellings(t *testing.T) {
 	for list, want := range map[string]struct{ addresses, warning string }{
-		"redis:7001":                                   {"redis:7001", ""},
-		"redis://[::1]":                                {"[::1]:6379", ""},
+		"redis:7001":    {"redis:7001", ""},
+		"redis://[::1]": {"[::1]:6379", ""},
+		"redis://[fe80::1%25eth0]:1,redis://bücher.example": {"[fe80::1%eth0]:1|bücher.example:6379", ""},
 		"redis:7001/2":                                 {"redis:7001", ""},
 		"a:1 my_db:2\t[::1]:3\r\n d:4":                 {"a:1|my_db:2|[::1]:3|d:4", ""},
 		"a:1 b:2, c:3 ,\nd:4":                          {"a:1|b:2|c:3|d:4", ""},
@@ -35,6 +36,9 @@ func TestMasters_AcceptsCommonSpellings(t *testing.T) {
 		"redis://":                                     {"localhost:6379", "the URL of master 1 has no host"},
 		"redis:db":                                     {"localhost:6379", "the URL of master 1 has no host"},
 		"a:1, ,b:2":                                    {"a:1|b:2", "REDLOCK_NODES has an empty entry"},
+		"redis://a:1/0,b:2,unix:///s,c:3":              {"a:1|b:2|/s|c:3", ""},
+		"redis://a:1/2,b:2/2":                          {"a:1|b:2", ""},
+		"a:1,rediss://:secret@b/2":                     {"a:1|b:6379", ""},
 		"a:1,":                                         {"a:1", "REDLOCK_NODES has an empty entry"},
 	} {
 		s, masters, err := readNodes(t, list)
@@ -53,40 +57,65 @@ func TestMasters_AcceptsCommonSpellings(t *testing.T) {
 
 func TestMasters_NamesCauseWithoutPassword(t *testing.T) {
 	for list, want := range map[string]string{
-		"secret":                                "no scheme",
-		":secret@a:1":                           "no scheme",
-		"$REDIS_URL":                            "not expanded",
+		"secret":                                "neither host:port nor a URL",
+		":secret@a:1":                           "neither host:port nor a URL",
+		"$REDIS_URL":                            `character "$"`,
+		"redis://$(HOST):1":                     `character "$"`,
+		"a:1;b:2":                               `character ";"`,
+		"redis://a;b":                           `character ";"`,
+		"a:1 # secret":                          `character " "`,
+		"#a:1":                                  `character "#"`,
+		`["a:1","b:2"]`:                         `character "["`,
+		"[a:1, b:2]":                            `character "["`,
+		"\ufeffredis://a":                       `character "\ufeff"`,
+		"a:1\uff0cb:2":                          `character "\uff0c"`,
+		"a:1,password=secret,ssl=True":          `character "="`,
 		"http://:secret@a":                      "unknown scheme",
 		"redis://:secret@a:port":                "port is not a number",
-		"redis://:secret@a b":                   "white space",
-		"redis://:secret@a|b":                   "host name is invalid",
+		"redis://:secret@[::1]:port":            "port is not a number",
+		"redis://:secret@a b":                   `character " "`,
+		"redis://:secret@a|b":                   `character "|"`,
 		"redis://:secret@fe80::a":               "brackets",
 		"redis://:secret@a/locks":               "database number",
-		"redis://:secret@a/0#x":                 "percent-encode #",
-		"redis://a;redis://:secret@b":           "its own URL",
-		"unix://secret":                         "path is missing",
-		"redis://:secret@a?ssl=true":            "rediss://",
-		"redis://a?password=secret":             "before the host",
+		"redis://:secret@a/-1":                  "negative",
+		"redis://:secret@a/0#x":                 `character "#"`,
+		"unix://secret":                         "nor a socket",
+		"redis://a?password=secret":             "parameter 1 ",
 		"redis://a?db=1&secret=1":               "parameter 2 ",
-		"redis://a?dial_timeout=secret":         "dial_timeout has an invalid value",
-		"redis://a?master_name=m":               "redis+sentinel://",
-		"redis://a?addr=b:1":                    "redis+cluster://",
+		"redis://a?dial_timeout=secret":         "parameter 1 ",
+		"redis://a?db=2;secret=1":               "percent-encode #, ;",
 		"redis://:1?secret@a":                   "percent-encode special",
 		"redis://:my secret@a":                  "percent-encode special",
-		"redis://:1?secret,x@a":                 "%2C",
-		"redis://:1,secret:2,x@a":               "%2C",
-		"a:1,password=secret,ssl=True":          ".NET",
-		"redis+cluster://a:1,b:2":               "addr=host:port",
+		"redis://:1,secret:2,x@a":               "master 3 of 3",
 		"redis+cluster://u:1/secret@a":          "percent-encode special",
 		"redis+cluster://a/1":                   "only database 0",
 		"redis+cluster://":                      "host is missing",
-		"redis+sentinel://:secret@a:1":          "master_name=NAME",
+		"redis+sentinel://:secret@a:1":          "master_name is missing",
 		"redis+sentinel://a?master_name=m":      "26379",
 		"redis+sentinel://a:1?route_randomly=1": "remove the parameter route_randomly",
+		"redis://:" + strings.Repeat("secret", maxAddressLen) + "@a": "the maximum is",
 	} {
 		_, _, err := readNodes(t, list)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%q: got %v, want %q and no password", list, err, want)
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), validForms) ||
+			strings.Contains(err.Error(), "secret") {
+			t.Errorf("%.80q: got %v, want %q and no password", list, err, want)
+		}
+	}
+}
+
+func TestMasters_RejectsSeveralHostsInOneURL(t *testing.T) {
+	for _, list := range []string{
+		"rediss://a:1,b:2,c:3", "valkeys://a:1 b:2", "redis://:secret@a:1,b:2", "redis://user@a:1,b:2",
+		"redis://a:1,b:2,c:3/2", "redis://a:1/2,b:2", "a:1,b:2/2", "redis://a:1,b:2?db=2", "a:1?protocol=2,b:2",
+		"redis+cluster://a:1,b:2", "redis+sentinel://a:1?master_name=m,b:2", "redis://a,rediss://b,c:3",
+	} {
+		s, _, err := readNodes(t, list)
+		if err == nil || !strings.Contains(err.Error(), bareHostAdvice) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: got %v, want the right spelling and no password", list, err)
+		}
+		separate := Settings{URLs: s.URLs}
+		if masters, err := separate.Masters(); err != nil || len(separate.Warnings(masters)) != 1 {
+			t.Errorf("%q as separate addresses: got %v and %q, want one warning", list, err, separate.Warnings(masters))
 		}
 	}
 }

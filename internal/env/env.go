@@ -33,6 +33,7 @@ const (
 	Nodes        = "REDLOCK_NODES"
 	Password     = "REDLOCK_PASSWORD"
 	RestartGuard = "REDLOCK_RESTART_GUARD"
+	keyPrefix    = "REDLOCK_KEY_PREFIX"
 	tlsCA        = "REDLOCK_TLS_CA"
 	tlsCert      = "REDLOCK_TLS_CERT"
 	tlsKey       = "REDLOCK_TLS_KEY"
@@ -51,7 +52,7 @@ func (s *Settings) variables() []variable {
 		{tlsCA, &s.CA},
 		{tlsCert, &s.Cert},
 		{tlsKey, &s.Key},
-		{"REDLOCK_KEY_PREFIX", &s.Prefix},
+		{keyPrefix, &s.Prefix},
 		{"REDLOCK_LABEL", &s.Label},
 		{"REDLOCK_TTL", &s.TTL},
 		{"REDLOCK_MAX_TTL", &s.MaxTTL},
@@ -70,14 +71,18 @@ func (s *Settings) Read() error {
 			continue
 		case isQuoted(text):
 			return fmt.Errorf("%s stands in quotes: remove them (docker run --env-file does not)", v.name)
+		case v.name == keyPrefix: // a mistake in any other variable causes an error sooner or later
+			if err := checkArtifacts(v.name, text, variableArtifacts); err != nil {
+				return err
+			}
 		}
 		switch field := v.field.(type) {
 		case *string:
 			*field = text
 		case *time.Duration:
-			d, err := time.ParseDuration(text)
+			d, err := ParseDuration(text)
 			if err != nil || d <= 0 {
-				return fmt.Errorf("%s is %q: set it to a duration above 0, such as 10s", v.name, text)
+				return fmt.Errorf("%s is %.80q: set it to a duration above 0, such as 10s", v.name, text)
 			}
 			*field = d
 		case *[]string:
@@ -85,7 +90,7 @@ func (s *Settings) Read() error {
 			*field, s.hasEmptyURL = splitList(text)
 		case *Switch:
 			if err := field.Set(text); err != nil {
-				return fmt.Errorf("%s is %q: %w", v.name, text, err)
+				return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
 			}
 		}
 	}

@@ -52,7 +52,8 @@ func TestRead_RejectsQuotes(t *testing.T) {
 		}
 		t.Setenv(v.name, "")
 	}
-	if _, err := (&Settings{URLs: []string{"redis://a", `"redis://b"`}}).Masters(); err == nil || !strings.Contains(err.Error(), "remove the quotes") {
+	_, err := (&Settings{URLs: []string{"redis://a", `"redis://b"`}}).Masters()
+	if err == nil || !strings.Contains(err.Error(), `character "\""`) {
 		t.Error(err)
 	}
 }

@@ -19,10 +19,12 @@ type Master struct {
 	Cluster  *redis.ClusterOptions
 
 	lacksHost bool
+	isBare    bool // it was written as host:port, without a scheme
+	common    commonParts
 }
 
 // Masters parses s.URLs and applies the shared credentials and certificates. It returns an error for unusable
-// certificates or a malformed address, which it never quotes.
+// certificates, an ambiguous list or a malformed address, which it never quotes.
 func (s *Settings) Masters() ([]Master, error) {
 	tlsFiles, err := s.loadTLSConfig()
 	if err != nil {
@@ -31,12 +33,8 @@ func (s *Settings) Masters() ([]Master, error) {
 	masters := make([]Master, len(s.URLs))
 	for i, address := range s.URLs {
 		m, err := parseAddress(address)
-		if s.isStraySeed(i) {
-			err = fmt.Errorf("%w; for a separate master, add redis://", errSeeds)
-		}
 		if err != nil {
-			return nil, fmt.Errorf("master %d of %d has a malformed URL (not shown, as it may contain a password): %w",
-				i+1, len(s.URLs), cmp.Or(s.listError(i), err))
+			return nil, s.addressError(i, err)
 		}
 		user, password, config := m.credentials()
 		switch {
@@ -51,7 +49,32 @@ func (s *Settings) Masters() ([]Master, error) {
 		}
 		masters[i] = m
 	}
+	if err := checkBareHosts(masters); err != nil && s.urlsFromEnv {
+		return nil, fmt.Errorf("%s is ambiguous: %w; %s", Nodes, err, bareHostAdvice)
+	}
 	return masters, nil
+}
+
+// addressError returns the error for address i, which is malformed because of cause.
+func (s *Settings) addressError(i int, cause error) error {
+	advice := validForms
+	if s.urlsFromEnv {
+		advice += "; " + Nodes + " is split at commas and white space, so write a comma in a password as %2C"
+	}
+	return fmt.Errorf("master %d of %d has a malformed URL (not shown, as it may contain a password): %w; %s",
+		i+1, len(s.URLs), cause, advice)
+}
+
+// DB returns the number of the database that holds the locks.
+func (m Master) DB() int {
+	switch {
+	case m.Sentinel != nil:
+		return m.Sentinel.DB
+	case m.Server != nil:
+		return m.Server.DB
+	default:
+		return 0
+	}
 }
 
 // credentials returns the fields that the environment can complete.

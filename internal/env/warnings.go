@@ -2,13 +2,18 @@ package env
 
 import (
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 )
 
 // Warning describes a setting that is valid, but probably not what was meant.
 type Warning struct{ Problem, Consequence, Advice string }
 
-// Warnings returns the warnings about the addresses. masters is the result of [Settings.Masters].
+// prefixLookalike matches misspellings of REDLOCK_KEY_PREFIX, also after the byte order mark of an environment file.
+var prefixLookalike = regexp.MustCompile(`(?i)^\W*REDLOCK[_-]*(KEYS?[_-]*)?PREFIX\W*$`)
+
+// Warnings returns the warnings about the addresses and variables. masters is the result of [Settings.Masters].
 func (s *Settings) Warnings(masters []Master) (warnings []Warning) {
 	if s.hasEmptyURL {
 		warnings = append(warnings, Warning{
@@ -23,6 +28,21 @@ func (s *Settings) Warnings(masters []Master) (warnings []Warning) {
 				fmt.Sprintf("the URL of master %d has no host", i+1),
 				"It means localhost, so processes on other machines use another server.",
 				"Write redis://host:port.",
+			})
+		}
+	}
+	if err := checkBareHosts(masters); err != nil { // the caller may have split a list at its commas
+		warnings = append(warnings, Warning{
+			err.Error(), "It may use another database or transport than intended.", "Write a whole URL for each master.",
+		})
+	}
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		if s.urlsFromEnv && name != keyPrefix && prefixLookalike.MatchString(name) && os.Getenv(keyPrefix) == "" {
+			warnings = append(warnings, Warning{
+				fmt.Sprintf("the variable %+q is ignored", name),
+				"Processes that use its value as their key prefix can hold the same lock as this one.",
+				"Name it " + keyPrefix + ".",
 			})
 		}
 	}

@@ -1,0 +1,60 @@
+package env
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// artifact is something that an editor, a file format or a template leaves in a value by mistake.
+type artifact struct {
+	what    string
+	pattern *regexp.Regexp
+}
+
+// argumentArtifacts are narrow, because names are often data, such as "issue #12" or "Outer$Inner". The joiners U+200C
+// and U+200D are part of ordinary words in some scripts.
+var argumentArtifacts = []artifact{
+	{"an invisible character", regexp.MustCompile(`\p{Cc}|[^\P{Cf}\x{200C}\x{200D}]|^\pZ|\pZ$`)},
+	{"an unexpanded variable", regexp.MustCompile(`\$[({]|^\$[A-Z_]|^%\w+%|\{\{.*\}\}`)},
+	{"quotes", regexp.MustCompile("^[\"'`‘’“”„].*[\"'`‘’“”]$")},
+	{"the dashes of a flag", regexp.MustCompile(`^(--|[–—−])`)},
+}
+
+// variableArtifacts are what a shell removes from a line of an environment file, but Docker or systemd keep.
+var variableArtifacts = append([]artifact{
+	{"a comment", regexp.MustCompile(`(^|\s)#|\s(;|//)`)},
+	{"an unexpanded variable", regexp.MustCompile(`\$[A-Za-z_]|%[A-Z_]{3,}%`)},
+	{"a stray character", regexp.MustCompile(`["\x{FFFD}]|^'|[';,\\]$`)}, // U+FFFD also matches invalid UTF-8
+}, argumentArtifacts...)
+
+// CheckArgument returns an error if text, a lock name or key prefix from a command line, is probably not what its
+// author meant. It would select another lock than in other processes. The error begins with source.
+func CheckArgument(source, text string) error { return checkArtifacts(source, text, argumentArtifacts) }
+
+func checkArtifacts(source, text string, artifacts []artifact) error {
+	for _, a := range artifacts {
+		if found := a.pattern.FindString(text); found != "" {
+			return fmt.Errorf("%s %.80q contains %s (%+.20q), so it would select other locks than intended: correct it",
+				source, text, a.what, found)
+		}
+	}
+	return nil
+}
+
+var leadingDays = regexp.MustCompile(`^(\d*\.?\d+)d(.*)$`)
+
+// ParseDuration is like [time.ParseDuration], but also accepts leading days of 24 hours, as in 1d12h.
+func ParseDuration(text string) (time.Duration, error) {
+	m := leadingDays.FindStringSubmatch(text)
+	if m == nil {
+		return time.ParseDuration(text)
+	}
+	days, _ := strconv.ParseFloat(m[1], 64) // time.ParseDuration rejects an overflow
+	d, err := time.ParseDuration(strconv.FormatFloat(24*days, 'f', -1, 64) + "h" + m[2])
+	if err != nil {
+		return 0, fmt.Errorf("invalid duration %q", text)
+	}
+	return d, nil
+}

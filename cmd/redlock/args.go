@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -27,6 +29,9 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 	if err := o.load(); err != nil {
 		return err
 	}
+	if err := o.checkNames(); err != nil {
+		return usageError("%w", err)
+	}
 	switch {
 	case o.TTL < redlock.MinDuration:
 		return tooShortError(o.Name("REDLOCK_TTL"), o.TTL)
@@ -46,6 +51,16 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 		o.wait = -1
 	}
 	return nil
+}
+
+// checkNames rejects a mistyped key prefix or name. The other subcommands accept any, so that they can inspect and
+// release every lock of the library.
+func (o *runOptions) checkNames() error {
+	err := env.CheckArgument("--key-prefix", o.Prefix)
+	for _, name := range o.names {
+		err = cmp.Or(err, env.CheckArgument("the name", name))
+	}
+	return err
 }
 
 func tooShortError(setting string, d time.Duration) error {

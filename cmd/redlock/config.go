@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
 	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
@@ -30,7 +32,7 @@ func (c *clientConfig) registerFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&c.URLs, "node", nil,
 		"`URL` or host:port of a master; repeat for each (default: $"+nodesVariable+")")
-	flags.DurationVar(&c.NodeTimeout, "node-timeout", 0,
+	flags.Var(durationflag.New(&c.NodeTimeout, 0), "node-timeout",
 		"timeout for a master's reply (default: a tenth of the TTL, at most 500ms)")
 	flags.StringVar(&c.Prefix, "key-prefix", "lock",
 		"Redis key prefix, shared by all clients; \"\" for locks of other libraries")
@@ -95,6 +97,19 @@ func (c *clientConfig) openClient(opts ...redlock.ClientOption) (*redlock.Client
 		return nil, lockError(err, exitNotAcquired)
 	}
 	return client, nil
+}
+
+// warnings returns the warnings about the settings.
+func (c *clientConfig) warnings() []env.Warning {
+	return append(c.Warnings(c.masters), env.PrefixWarnings(c.Prefix)...)
+}
+
+// printWarnings prints the warnings that the library would log.
+func (c *clientConfig) printWarnings(w io.Writer) {
+	printError(w, evenCountWarning(len(c.URLs)))
+	for _, warning := range c.warnings() {
+		printError(w, fmt.Errorf("warning: %s. %s %s", warning.Problem, warning.Consequence, warning.Advice))
+	}
 }
 
 // evenCountWarning returns a warning if the number of masters is even, otherwise nil.

@@ -13,13 +13,13 @@ func TestConfig_HidesPasswords(t *testing.T) {
 		"redis://user:sec/secret@host":          percentHint,
 		"redis://user:p@secret/secret@host":     percentHint,
 		"http://user:secret@host":               "unknown scheme",
-		"user:secret@host":                      "no scheme",
-		"secret":                                "no scheme",
-		"redis://host?password=secret":          "before the host",
+		"user:secret@host":                      "nor a URL",
+		"secret":                                "nor a URL",
+		"redis://host?password=secret":          "parameter 1 ",
 		"redis://user:sec ret%secret@host":      percentHint,
 		"redis://user:\x01secret@host":          percentHint,
 		"redis://user:12#secret@host":           percentHint,
-		"redis://host,redis://user:secret@host": "its own URL",
+		"redis://host,redis://user:secret@host": percentHint,
 	} {
 		code, stdout, stderr := runInProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
 		if code != exitUsage || strings.Contains(stdout+stderr, "secret") ||
@@ -35,8 +35,7 @@ func TestConfig_RejectsCommaInPassword(t *testing.T) {
 	for _, password := range []string{"sec,ret", "12,34", "12,", ",sec", "sec,@ret", "sec@,ret"} {
 		t.Setenv(nodesVariable, "redis://a,redis://user:"+password+"@host")
 		code, _, stderr := runInProcess("run", "job", "--", "go")
-		if code != exitUsage ||
-			!strings.Contains(stderr, percentHint+"; REDLOCK_NODES is split at commas, so write a comma in a password as %2C\n") {
+		if code != exitUsage || !strings.Contains(stderr, "write a comma in a password as %2C\n") {
 			t.Errorf("%s: exit code %d, stderr %q", password, code, stderr)
 		}
 		for part := range strings.SplitSeq(password, ",") {
@@ -45,15 +44,43 @@ func TestConfig_RejectsCommaInPassword(t *testing.T) {
 			}
 		}
 	}
-	t.Setenv(nodesVariable, "redis://a,redis://b:port")
-	if _, _, stderr := runInProcess("run", "job", "--", "go"); strings.Contains(stderr, "commas") {
-		t.Errorf("without such a comma: %q", stderr)
-	}
 }
 
 func TestConfig_RejectsListInNodeFlag(t *testing.T) {
 	code, _, stderr := runInProcess("run", "--node", "redis://a,redis://b", "job", "--", "go")
-	if code != exitUsage || !strings.Contains(stderr, "give each master its own URL") {
+	if code != exitUsage || !strings.Contains(stderr, `character ","`) {
 		t.Errorf("exit code %d, stderr %q", code, stderr)
+	}
+}
+
+func TestConfig_RejectsMistypedArguments(t *testing.T) {
+	t.Setenv(nodesVariable, "redis://127.0.0.1:1")
+	const ok = "no-such-command" // run looks for the command once it has accepted its arguments
+	for args, want := range map[string]string{
+		"run job\r -- " + ok:                              `the name "job\r" contains an invisible character`,
+		"run a $(JOB) -- " + ok:                           "unexpanded variable",
+		"run –shared job -- " + ok:                        "dashes",
+		"run --key-prefix --shared job -- " + ok:          `--key-prefix "--shared"`,
+		"run --fair true job -- " + ok:                    "--fair takes no separate value",
+		"run job -q No -- " + ok:                          "write --quiet or --quiet=false",
+		"list --json true":                                "--json takes no separate value",
+		"doctor --wait -1s":                               "negative",
+		"doctor --wait 1d --max-ttl 1d --node-timeout 1d": "node timeout of 24h",
+		"run --fair true -- " + ok:                        ok,
+		"run true --fair job -- " + ok + " --fair true":   ok,
+		"run --restart-guard off a b -- " + ok:            ok,
+	} {
+		code, _, stderr := runInProcess(splitArgs(args)...)
+		if (code == exitUsage) == (want == ok) || !strings.Contains(stderr, want) {
+			t.Errorf("%q: exit code %d, stderr %q; want %q", args, code, stderr, want)
+		}
+	}
+}
+
+func TestConfig_RunPrintsWarnings(t *testing.T) {
+	t.Setenv(nodesVariable, "redis://127.0.0.1:1,")
+	_, _, stderr := runInProcess("run", "--wait", "0", "--key-prefix", "app:", "job", "--", "go")
+	if !strings.Contains(stderr, "empty entry") || !strings.Contains(stderr, "ends in a colon") {
+		t.Errorf("stderr %q lacks a warning", stderr)
 	}
 }

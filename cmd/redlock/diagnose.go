@@ -184,7 +184,7 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 
 // diagnoseSettings returns the warnings about the client configuration.
 func (c *clientConfig) diagnoseSettings(nodes []redlock.NodeHealth) (all []finding) {
-	for _, w := range append(c.Warnings(c.masters), env.PrefixWarnings(c.Prefix)...) {
+	for _, w := range c.warnings() {
 		all = append(all, finding{problem: w.Problem, consequence: w.Consequence, advice: w.Advice})
 	}
 	i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted })

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
@@ -54,6 +55,9 @@ func newDoctorCommand() *cobra.Command {
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if o.wait < 0 {
+				return usageError("--wait %v is negative", o.wait)
+			}
 			return errors.Join(noArgs(cmd, args), o.load())
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,8 +69,8 @@ func newDoctorCommand() *cobra.Command {
 	}
 	o.registerFlags(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&o.wait, "wait", 0, "skip the checks and wait up to this long for all masters to vote")
-	f.DurationVar(&o.MaxTTL, "max-ttl", o.MaxTTL,
+	f.Var(durationflag.New(&o.wait, 0), "wait", "skip the checks and wait up to this long for all masters to vote")
+	f.Var(durationflag.New(&o.MaxTTL, o.MaxTTL), "max-ttl",
 		"quarantine of a restarted master if the other masters cannot determine it")
 	disableFileCompletion(cmd, "wait", "max-ttl")
 	return cmd

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
@@ -56,15 +57,15 @@ func newRunCommand() *cobra.Command {
 	}
 	o.registerFlags(cmd)
 	f := cmd.Flags()
-	f.Var(newDurationFlag(&o.TTL, 10*time.Second), "ttl", "time until the lock expires if redlock dies")
-	f.Var(newDurationFlag(&o.MaxTTL, o.MaxTTL), "max-ttl",
+	f.Var(durationflag.New(&o.TTL, 10*time.Second), "ttl", "time until the lock expires if redlock dies")
+	f.Var(durationflag.New(&o.MaxTTL, o.MaxTTL), "max-ttl",
 		"quarantine of a restarted master if the other masters cannot determine it")
-	f.Var(newDurationFlag(&o.wait, 0), "wait", "timeout for acquiring the lock; 0 tries once (default: no limit)")
-	f.Var(newDurationFlag(&o.maxHold, 0), "max-hold",
+	f.Var(durationflag.New(&o.wait, 0), "wait", "timeout for acquiring the lock; 0 tries once (default: no limit)")
+	f.Var(durationflag.New(&o.maxHold, 0), "max-hold",
 		"stop the command before it has held the lock this long (default: no limit)")
-	f.Var(newDurationFlag(&o.minHold, 0), "min-hold",
+	f.Var(durationflag.New(&o.minHold, 0), "min-hold",
 		"keep the lock at least this long, even if the command exits sooner")
-	f.Var(newDurationFlag(&o.killAfter, 5*time.Second), "kill-after",
+	f.Var(durationflag.New(&o.killAfter, 5*time.Second), "kill-after",
 		"grace period before KILL, also for leftover processes; limited by the lease")
 	f.IntVar(&o.permits, "permits", 0, "use a semaphore with `K` permits")
 	f.BoolVar(&o.shared, "shared", false, "acquire a read-write lock for reading")
@@ -99,7 +100,7 @@ func (o *runOptions) run(ctx context.Context) error {
 	// Close can only repeat an error that Release has reported.
 	defer func() { _ = client.Close() }()
 	if !o.quiet {
-		printError(o.stderr, evenCountWarning(len(o.URLs)))
+		o.printWarnings(o.stderr)
 	}
 
 	signals := make(chan os.Signal, 16)

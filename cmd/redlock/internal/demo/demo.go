@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
 )
 
 const (
@@ -57,7 +59,7 @@ func Command() *cobra.Command {
 			return run(ctx, cmd.OutOrStdout(), duration, bugName)
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "for", 20*time.Second, "how long to run")
+	cmd.Flags().Var(durationflag.New(&duration, 20*time.Second), "for", "how long to run")
 	cmd.Flags().StringVar(&bugName, "break", "", "inject a `BUG` that the demo should detect: quorum, drift or token")
 	return cmd
 }

@@ -118,8 +118,9 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 	if len(names) == 0 {
 		return nil
 	}
+	names = slices.Sorted(slices.Values(names))
 	// As in Check, the default isolation level applies. A stricter one would only add conflicts.
-	return g.WithTxOptions(nil).transact(ctx, slices.Sorted(slices.Values(names)), t, func(*sql.Tx) error { return nil })
+	return g.WithTxOptions(nil).transact(ctx, names, t, func(*sql.Tx) error { return nil })
 }
 
 // Tx checks t and calls fn in one transaction, which it commits if fn returns nil. Other checks of name block until the

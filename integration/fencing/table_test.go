@@ -24,8 +24,10 @@ var autoID = map[fencing.Dialect]string{
 func (s store) checks(t *testing.T) map[string]func(string, fencing.Token) error {
 	ctx := t.Context()
 	return map[string]func(string, fencing.Token) error{
-		"Check":    func(name string, token fencing.Token) error { return s.guard.Check(ctx, name, token) },
-		"CheckAll": func(name string, token fencing.Token) error { return s.guard.CheckAll(ctx, []string{name}, token) },
+		"Check": func(name string, token fencing.Token) error { return s.guard.Check(ctx, name, token) },
+		"CheckAll": func(name string, token fencing.Token) error {
+			return s.guard.CheckAll(ctx, []string{name}, token)
+		},
 		"Tx": func(name string, token fencing.Token) error {
 			return s.guard.Tx(ctx, name, token, func(*sql.Tx) error { return nil })
 		},
@@ -53,7 +55,8 @@ func defectiveTables(t *testing.T, d database) {
 	if d.dialect == fencing.MySQL {
 		defects = append(defects, defect{narrow, "?sql_mode=''", "64-bit"})
 		for _, engine := range []string{"MyISAM", "Aria", "MEMORY"} {
-			defects = append(defects, defect{"(name varchar(99) PRIMARY KEY, token bigint) ENGINE=" + engine, "", engine})
+			definition := "(name varchar(99) PRIMARY KEY, token bigint) ENGINE=" + engine
+			defects = append(defects, defect{definition, "", engine})
 		}
 	}
 	for _, defect := range defects {
@@ -77,7 +80,9 @@ func defectiveTables(t *testing.T, d database) {
 		wantRefused("EnsureSchema", s.guard.EnsureSchema(t.Context()))
 		_ = s.db.Close()
 	}
-	for _, definition := range []string{"(name varchar(99) PRIMARY KEY)", "(name varchar(99) PRIMARY KEY, token float4)"} {
+	for _, definition := range []string{
+		"(name varchar(99) PRIMARY KEY)", "(name varchar(99) PRIMARY KEY, token float4)",
+	} {
 		s := d.openStore(t, d.fresh(t))
 		mustExec(t, s.db, "CREATE TABLE fencing_tokens "+definition)
 		if s.guard.EnsureSchema(t.Context()) == nil && s.guard.Check(t.Context(), "a", realToken) != nil {
@@ -184,7 +189,8 @@ func conflicts(t *testing.T, d database) {
 	if err := errors.Join(err, s.guard.Check(t.Context(), "Tx", 33)); err != nil {
 		t.Fatal(err)
 	}
-	if err := fencing.CheckTx(t.Context(), s.guard, tx.QueryRowContext, "Tx", 34); !errors.Is(err, fencing.ErrConflict) {
+	err = fencing.CheckTx(t.Context(), s.guard, tx.QueryRowContext, "Tx", 34)
+	if !errors.Is(err, fencing.ErrConflict) {
 		t.Errorf("CheckTx: %v, want ErrConflict", err)
 	}
 }

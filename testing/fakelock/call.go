@@ -101,7 +101,8 @@ func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlo
 		defer f.mu.Unlock()
 		c.Pending, c.Took, c.Err = false, time.Since(c.Time), err
 		if l != nil {
-			f.leases = append(slices.DeleteFunc(f.leases, hasEnded), trackedLease{l, callSite})
+			f.leases = slices.DeleteFunc(f.leases, func(l trackedLease) bool { return hasEnded(l) && !isDetached(l) })
+			f.leases = append(f.leases, trackedLease{l, callSite})
 		}
 	}
 }

@@ -32,7 +32,7 @@ type Fake struct {
 
 	mu      sync.Mutex
 	calls   []*Call
-	leases  []trackedLease  // in acquisition order; some may have ended
+	leases  []trackedLease  // in acquisition order; some may have ended, and detached ones stay
 	losing  map[string]bool // holders whose leases Lose is ending
 	locks   map[string]lock // every lock requested so far, by key
 	blocked map[string]bool // names that were passed to Hold; false after Free

@@ -52,11 +52,7 @@ func (f *Fake) free(names ...string) {
 	}
 	for _, l := range f.requestedLocks(names...) {
 		for _, n := range f.nodes {
-			minHold := blockerOp(node.Verify, node.Mutex, l.keys, 0)
-			if v := n.master.Run(minHold); strings.HasPrefix(v.Holder, node.ReleasedPrefix) {
-				minHold.Kind, minHold.Holder = node.Release, v.Holder
-				n.master.Run(minHold)
-			}
+			n.releaseIf(l.keys, func(holder string) bool { return strings.HasPrefix(holder, node.ReleasedPrefix) })
 			f.releaseBlockers(n.master, l)
 		}
 		delete(f.blockers, l.name)

@@ -2,6 +2,7 @@ package fakelock
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/redquorum/locks/internal/node"
@@ -12,11 +13,13 @@ import (
 // groups that contain the name. On return the locks are released, and the contexts of the leases and of their
 // [redlock.Do] callbacks are canceled with a cause that matches [redlock.ErrLeaseLost].
 //
+// A detached lock is lost too, so that Resume fails with [redlock.ErrLeaseLost].
+//
 // Lose works even if the masters are stopped. It first waits for any operation in flight on a lease, such as a renewal.
 // If there is no matching lease, it logs that to the test.
 func (f *Fake) Lose(name string) {
 	f.tb.Helper()
-	found := false
+	found := f.loseDetached(name)
 	var others []string
 	for _, l := range f.activeLeases() {
 		others = append(others, l.Names()...)
@@ -28,6 +31,37 @@ func (f *Fake) Lose(name string) {
 	if !found {
 		f.tb.Logf("fakelock: Lose(%q): there is no lease of that name; there are leases of %q", name, others)
 	}
+}
+
+// loseDetached releases the detached locks that include name, and reports whether a master still had one.
+func (f *Fake) loseDetached(name string) (found bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, l := range f.leases {
+		if !isDetached(l) || !slices.Contains(l.Names(), name) {
+			continue
+		}
+		for _, lock := range f.requestedLocks(l.Names()...) {
+			for _, n := range f.nodes {
+				if n.releaseIf(lock.keys, func(holder string) bool { return node.IDOf(holder) == l.Holder() }) {
+					found = true
+				}
+			}
+		}
+	}
+	return found
+}
+
+func isDetached(l trackedLease) bool {
+	return errors.Is(context.Cause(l.Context()), redlock.ErrDetached)
+}
+
+// releaseIf releases a mutex if its holder matches, bypassing any injected fault. It reports whether it did.
+func (n *Node) releaseIf(keys node.Keys, matches func(holder string) bool) bool {
+	op := blockerOp(node.Verify, node.Mutex, keys, 0) // a refusal names the holder
+	holder := n.master.Run(op).Holder
+	op.Kind, op.Holder = node.Release, holder
+	return matches(holder) && n.master.Run(op).Verdict == node.Granted
 }
 
 // loseLease ends l through a Verify call, which conn.Put intercepts and makes fail.

@@ -49,6 +49,54 @@ func TestLose_EndsDowngradedLease(t *testing.T) {
 	wantFree(t, rw.Writer())
 }
 
+func TestLose_EndsDetachedLock(t *testing.T) {
+	for nodes := 1; nodes <= 5; nodes++ {
+		synctest.Test(t, func(t *testing.T) {
+			fake := fakelock.New(t, fakelock.WithNodes(nodes))
+			c := fake.Client()
+			detach := func(names ...string) (resume func() (*redlock.Lease, error)) {
+				handle, err := tryAcquire(t, c.Group(names)).Detach(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				return func() (*redlock.Lease, error) { return c.Group(names).Resume(t.Context(), handle) }
+			}
+			mutex, group, other := detach("x"), detach("y", "z"), detach("other")
+			synctest.Wait()
+			fake.Lose("x")
+			fake.Lose("y")
+			for _, name := range []string{"x", "y", "z"} {
+				wantFree(t, c.Mutex(name))
+			}
+			for _, resume := range []func() (*redlock.Lease, error){mutex, group} {
+				if _, err := resume(); !errors.Is(err, redlock.ErrLeaseLost) {
+					t.Errorf("%d masters: Resume: %v", nodes, err)
+				}
+			}
+			resumed, err := other()
+			if err != nil {
+				t.Fatal(err)
+			}
+			fake.Lose("other")
+			wantLost(t, resumed)
+		})
+	}
+}
+
+// The group's detached lock has expired, so Lose must not touch the next holder of its other name.
+func TestLose_SparesSuccessorOfDetachedLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		if _, err := tryAcquire(t, fake.Client().Group([]string{"x", "y"})).Detach(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour)
+		next := tryAcquire(t, fake.Client().Mutex("y"))
+		fake.Lose("x")
+		release(t, next)
+	})
+}
+
 func TestLose_IgnoresNodeFaults(t *testing.T) {
 	for name, inject := range map[string]func(n *fakelock.Node){
 		"nothing": func(*fakelock.Node) {},

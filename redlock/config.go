@@ -54,6 +54,9 @@ type lockConfig struct {
 
 // newClientConfig applies opts to the defaults and validates the result for the given number of masters.
 func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, error) {
+	if nodes > maxMasters {
+		return nil, invalidError(op, "", "there are %d masters, the maximum is %d; pass 3 or 5", nodes, maxMasters)
+	}
 	c := &clientConfig{
 		rand:        rand.Int64N,
 		lock:        lockConfig{ttl: defaultTTL, fenceIdle: defaultFenceIdle},
@@ -140,6 +143,14 @@ func (p *problem) rejectOutOfRange(option string, d time.Duration) {
 	if d != 0 {
 		p.reject(checkDuration(option, d))
 	}
+}
+
+// checkLen returns a validation message if text has more than limit bytes, or "". The message does not repeat text.
+func checkLen(what, text string, limit int) string {
+	if len(text) <= limit {
+		return ""
+	}
+	return fmt.Sprintf("%s has %d bytes, the maximum is %d", what, len(text), limit)
 }
 
 // checkDuration returns a validation message if d is out of range, or "".

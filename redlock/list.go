@@ -44,12 +44,16 @@ type LockInfo struct {
 // List scans all keys of every master incrementally, so its duration grows with the size of the database, whatever the
 // pattern. It is meant for operators and dashboards. No other method needs the ACL permission +scan.
 //
-// A minority of the masters may be down. Otherwise List returns what it has found, with an error that matches
-// [ErrNoQuorum]. The error matches [ErrInvalid] if the pattern is malformed, [ErrClosed] if the client is closed, and
-// the context's error if ctx ends first.
+// A minority of the masters may be down, or be single shards of a cluster. Otherwise List returns what it has found,
+// with an error that matches [ErrNoQuorum].
+//
+// The error matches [ErrInvalid] if the pattern is malformed or has over 4096 bytes, [ErrClosed] if the
+// client is closed, and the context's error if ctx ends first.
 func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 	l := &listing{client: c, pattern: namePattern(cmp.Or(pattern, "*"))}
-	switch {
+	switch tooLong := checkLen("the pattern", pattern, maxPatternLen); {
+	case tooLong != "":
+		return nil, invalidError("list", "", "%s", tooLong)
 	case c.isZero():
 		return nil, invalidError("list", pattern, "the client was not made by Open or New")
 	case !l.pattern.isValid():
@@ -174,7 +178,7 @@ func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
 	if ref.Primitive == node.Semaphore {
 		ls.permits = MaxPermits
 	}
-	return ls, ls.setKeys(0, ref.Name) == nil
+	return ls, checkNameLen(ref.Name) == nil && ls.setKeys(0, ref.Name) == nil
 }
 
 // recordOutage sets l.outage unless a majority has answered. WRONGTYPE counts as an answer: the key is not a lock.

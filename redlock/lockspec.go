@@ -2,8 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"strings"
 
 	"github.com/redquorum/locks/internal/hashslot"
@@ -25,6 +23,11 @@ type lockSpec struct {
 
 // init initializes ls, and records any validation error in ls.err. names must be sorted and distinct.
 func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
+	for _, name := range names {
+		if ls.err = checkNameLen(name); ls.err != nil { // before the names are copied
+			return
+		}
+	}
 	if c.isZero() {
 		ls.err = invalidError("acquire", strings.Join(names, ","),
 			"the client was not made by Open or New; for tests fakelock.New makes one")
@@ -58,17 +61,26 @@ func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Opt
 	}
 }
 
-// setKeys validates name and stores its keys at index i.
-func (ls *lockSpec) setKeys(i int, name string) error {
+// checkNameLen returns an error if name is empty or too long.
+func checkNameLen(name string) error {
 	switch {
 	case name == "":
-		return invalidError("acquire", name, "the name is empty")
+		return invalidNameError(name, "the name is empty")
 	case len(name) > MaxNameLen:
-		return invalidError("acquire", name[:32]+"…", "the name has %d bytes, the maximum is %d", len(name), MaxNameLen)
+		return invalidNameError(name[:32]+"…", checkLen("the name", name, MaxNameLen))
 	}
+	return nil
+}
+
+func invalidNameError(name, reason string) error {
+	return &Error{Op: "acquire", Name: name, causes: []error{ErrInvalidName}, reason: reason}
+}
+
+// setKeys stores the keys of name at index i. It fails if they do not suit the key prefix or the masters.
+func (ls *lockSpec) setKeys(i int, name string) error {
 	keys, err := node.NewKeys(ls.client.config.prefix, name)
 	if err != nil {
-		return invalidError("acquire", name, "%v", err)
+		return invalidNameError(name, err.Error())
 	}
 	if ls.primitive != node.Mutex {
 		keys = keys.For(ls.primitive)
@@ -102,7 +114,7 @@ func (ls *lockSpec) isFair() bool { return ls.config.fair || ls.primitive != nod
 func (ls *lockSpec) beginOp(ctx context.Context) error {
 	switch {
 	case ls.err != nil:
-		return ls.validationError()
+		return ls.err
 	case ls.client == nil:
 		return invalidError("acquire", "", "the lock was not made by a client: use client.Mutex(name), for example")
 	case ls.client.isClosed():
@@ -113,18 +125,4 @@ func (ls *lockSpec) beginOp(ctx context.Context) error {
 		return ls.acquireError(nil, ErrClosed)
 	}
 	return nil
-}
-
-// validationError returns ls.err, as ErrInvalidName if a name is at fault.
-func (ls *lockSpec) validationError() error {
-	e, ok := errors.AsType[*Error](ls.err)
-	if !ok || !slices.ContainsFunc(ls.names, ls.isInvalidName) {
-		return ls.err
-	}
-	return &Error{Op: e.Op, Name: e.Name, causes: []error{ErrInvalidName}, reason: e.reason}
-}
-
-func (ls *lockSpec) isInvalidName(name string) bool {
-	_, err := node.NewKeys(ls.client.config.prefix, name)
-	return name == "" || len(name) > MaxNameLen || err != nil
 }

@@ -73,7 +73,7 @@ func (m *Mutex) Inspect(ctx context.Context) (*Status, error) { return m.spec.in
 // extended, verified or expires. Until then only fencing tokens protect the data.
 //
 // It returns nil if the holder is gone from a majority of the masters. The error matches [ErrReleased] if no master
-// knew the holder, and [ErrNoQuorum] if too few replied.
+// knew the holder, [ErrNoQuorum] if too few replied, and [ErrInvalid] if holder has over 4096 bytes.
 func (m *Mutex) ForceRelease(ctx context.Context, holder string) error {
 	return m.spec.forceRelease(ctx, holder)
 }

@@ -31,8 +31,8 @@ import (
 //     a group must share a hash slot, and the restart guard is off. For a standalone server, pass the underlying
 //     client. A client that switches between independent databases, such as a MultiDBClient, breaks mutual exclusion.
 //
-// The error matches [ErrInvalid] if nodes is empty, a client is nil or a [*redis.Ring], two clients are identical or
-// share an address, or an option is invalid.
+// The error matches [ErrInvalid] if nodes is empty or has over 255 elements, a client is nil or a [*redis.Ring], two
+// clients are identical or share an address, or an option is invalid.
 func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, error) {
 	config, err := newClientConfig("new", len(nodes), opts)
 	if err != nil {
@@ -64,8 +64,8 @@ func New[C redis.UniversalClient](nodes []C, opts ...ClientOption) (*Client, err
 // [redis.ParseFailoverURL] and [redis.ParseClusterURL]. In a Sentinel URL, credentials before the host are for the
 // Sentinels, and those in the parameters for the master.
 //
-// The error matches [ErrInvalid] if urls is empty, a URL is malformed, two share an address, or an option is invalid.
-// It never quotes a malformed URL, which may contain a password.
+// The error matches [ErrInvalid] if urls is empty or has over 255 elements, a URL is malformed, two share an address,
+// or an option is invalid. It never quotes a malformed URL, which may contain a password.
 func Open(urls []string, opts ...ClientOption) (*Client, error) {
 	return open(&env.Settings{URLs: urls}, opts)
 }
@@ -76,8 +76,8 @@ func Open(urls []string, opts ...ClientOption) (*Client, error) {
 //
 // Values are trimmed, and an empty value counts as unset. For keys without a prefix, pass "" to [WithKeyPrefix].
 //
-// The error matches [ErrInvalid] if a variable is invalid, and in the cases listed for Open. It names the variable and
-// never contains a password.
+// The error matches [ErrInvalid] if a variable is invalid or ambiguous, such as rediss://a:1,b:2 or a key prefix with a
+// trailing comment, and in the cases listed for Open. It names the variable and never contains a password.
 func OpenEnv(opts ...ClientOption) (*Client, error) {
 	s := env.Settings{Prefix: defaultPrefix}
 	if err := s.Read(); err != nil {

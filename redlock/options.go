@@ -32,7 +32,13 @@ const (
 	defaultFenceIdle   = 7 * 24 * time.Hour
 	defaultMaxTTL      = time.Minute
 	maxNodeTimeout     = 500 * time.Millisecond // for the default, see WithNodeTimeout
-	maxLabelLen        = 100
+
+	// Sizes far above real use, which keep oversized input from exhausting the memory.
+	maxLabelLen   = 100
+	maxPrefixLen  = 1024
+	maxPatternLen = 4096
+	maxHolderLen  = 4096
+	maxMasters    = 255
 
 	defaultRetryDelay = 200 * time.Millisecond
 	defaultMaxDelay   = 5 * time.Second
@@ -140,9 +146,12 @@ func WithFenceIdleTTL(d time.Duration) Option {
 
 // WithKeyPrefix sets the prefix of all keys. A lock's key is PREFIX:NAME or, with an empty prefix, just NAME, as in
 // other Redlock libraries. The default is "lock". Clients that share locks must use the same prefix. Omit the colon:
-// "x:" yields x::NAME and logs a warning.
+// "x:" yields x::NAME and logs a warning. The prefix can have up to 1024 bytes.
 func WithKeyPrefix(prefix string) ClientOption {
-	return clientOption(func(c *clientConfig) { c.prefix = prefix })
+	return clientOption(func(c *clientConfig) {
+		c.reject(checkLen("the key prefix", prefix, maxPrefixLen))
+		c.prefix = prefix
+	})
 }
 
 // WithDriftFactor sets the tolerated difference between clock rates. A lease's validity is reduced by a drift allowance
@@ -175,7 +184,7 @@ func WithLabel(label string) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		switch {
 		case len(label) > maxLabelLen:
-			c.reject(fmt.Sprintf("WithLabel: the label has %d bytes, the maximum is %d", len(label), maxLabelLen))
+			c.reject(checkLen("WithLabel: the label", label, maxLabelLen))
 		case strings.ContainsFunc(label, unicode.IsControl) || !utf8.ValidString(label):
 			c.reject(fmt.Sprintf("WithLabel(%q): the label must be text without control characters", label))
 		}

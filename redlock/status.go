@@ -179,6 +179,9 @@ func holderStartTime(holder string) time.Time {
 }
 
 func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {
+	if tooLong := checkLen("the holder", id, maxHolderLen); tooLong != "" {
+		return invalidError("release", ls.name, "%s", tooLong)
+	}
 	views, err := ls.broadcast(ctx, ls.inspectOp())
 	if views == nil {
 		return withOp(err, "release")
@@ -196,7 +199,7 @@ func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {
 	}
 	return &Error{
 		Op: "release", Name: ls.name, causes: []error{ErrReleased},
-		reason: fmt.Sprintf("no master knows the holder %q", id),
+		reason: fmt.Sprintf("no master knows the holder %.200q", id),
 	}
 }
 

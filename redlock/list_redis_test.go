@@ -4,6 +4,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -46,6 +47,13 @@ func TestList_Cluster(t *testing.T) {
 	_, err := newSingleMaster(t, struct{ redis.UniversalClient }{db}).List(t.Context(), "")
 	if err == nil || !strings.Contains(err.Error(), "*redis.ClusterClient") {
 		t.Errorf("error %v, want a refusal to scan a wrapped cluster", err)
+	}
+
+	for _, pattern := range []string{"", "no match"} {
+		if _, err := locktest.Open(t, shards[:1]).List(t.Context(), pattern); !errors.Is(err, redlock.ErrNoQuorum) ||
+			!strings.Contains(err.Error(), "incomplete") {
+			t.Errorf("pattern %q on one shard: error %v, want an incomplete list", pattern, err)
+		}
 	}
 
 	_ = c.Close()

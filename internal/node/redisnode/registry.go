@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,12 @@ var (
 	errInfoDenied = errors.New("this client has no right to use INFO")
 	errNoRunID    = errors.New("the server does not report a run_id in INFO, so its restarts cannot be detected")
 )
+
+// ErrSameServer is wrapped by the error of a node whose server already votes through another node.
+var ErrSameServer = errors.New("use a separate server for each master")
+
+// IsRunID reports whether id identifies a server process. Some managed services report the placeholder 0 instead.
+func IsRunID(id string) bool { return strings.Trim(id, "0") != "" }
 
 // ServerRegistry tracks which server is behind each node of a client, to keep a server with two addresses from voting
 // twice. The zero value is ready to use. It is safe for concurrent use once its fields are set.
@@ -54,6 +61,10 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 		return "", err
 	}
 	if m := script.Decode(check, reply).Restart; m != nil && m.Record != "" {
+		if !IsRunID(m.Record.RunID()) { // the guard still notices when the record is lost
+			r.reportUnguarded(n, errNoRunID)
+			return m.Record, nil
+		}
 		return m.Record, r.register(m.Record.RunID(), n)
 	}
 	if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
@@ -92,8 +103,8 @@ func (r *ServerRegistry) register(id string, n *Node) error {
 	defer r.mu.Unlock()
 	for other, otherID := range r.runIDs {
 		if otherID == id && other != n {
-			return configError(fmt.Sprintf("%v and %v are the same server, so only one of them votes: "+
-				"use a separate server for each master", n, other))
+			problem := configError(fmt.Sprintf("%v and %v are the same server, so only one of them votes", n, other))
+			return fmt.Errorf("%w: %w", problem, ErrSameServer) // go-redis would strip a wrapper of a single error
 		}
 	}
 	if r.runIDs == nil {

@@ -76,7 +76,14 @@ func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	return s.run(ctx, conn.client)
+	if err := s.run(ctx, conn.client); err != nil {
+		return err
+	}
+	// SCAN succeeds on a shard, which has only some of the locks. The node may not have logged in yet to detect that.
+	if replies, _ := n.registry.probeSamples(ctx, conn.client.Pipeline()); slices.ContainsFunc(replies, isMoved) {
+		return fmt.Errorf("its list is incomplete: %w", ErrShard)
+	}
+	return nil
 }
 
 // keyScan collects the matching keys of one server, or of all shards of a cluster.

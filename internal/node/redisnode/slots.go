@@ -53,6 +53,16 @@ func probeKeys(ctx context.Context, p redis.Pipeliner, keys ...string) *redis.Cm
 	return p.Eval(ctx, "return 1", keys)
 }
 
+// probeSamples runs probeKeys for each of several locks. A shard of a cluster redirects some of them.
+func (r *ServerRegistry) probeSamples(ctx context.Context, p redis.Pipeliner) ([]redis.Cmder, error) {
+	for i := range slotSamples {
+		probeKeys(ctx, p, r.sampleKey(i))
+	}
+	return p.Exec(ctx)
+}
+
+func isMoved(c redis.Cmder) bool { return redis.HasErrorPrefix(c.Err(), "MOVED") }
+
 // detectSlots sets the slot mode of n. crossErr is the result of probeKeys for keys of several locks.
 func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
 	if crossErr != nil && !isServerError(crossErr) {
@@ -65,12 +75,8 @@ func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *N
 	if n.SlotMode() == AllSlots { // a sample could hang on a shard that is down
 		return nil
 	}
-	p := conn.Pipeline()
-	for i := range slotSamples {
-		probeKeys(ctx, p, r.sampleKey(i))
-	}
-	replies, err := p.Exec(ctx)
-	if slices.ContainsFunc(replies, func(c redis.Cmder) bool { return redis.HasErrorPrefix(c.Err(), "MOVED") }) {
+	replies, err := r.probeSamples(ctx, conn.Pipeline())
+	if slices.ContainsFunc(replies, isMoved) {
 		n.slotMode.Store(int32(SomeSlots))
 		return nil
 	}

@@ -53,8 +53,8 @@ var nodeChecks = []struct {
 		isFailure:   true,
 		problem:     "is the same server as another master",
 		consequence: "Counting its vote twice could let a single server grant a lock.",
-		advice:      "List each master once.",
-	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "same server") }},
+		advice:      "List each master once. A whole cluster is one master: redis+cluster://a:6379?addr=b:6379.",
+	}, func(h redlock.NodeHealth) bool { return errors.Is(h.Err, redisnode.ErrSameServer) }},
 	{finding{
 		isFailure:   true,
 		problem:     "is a replica",
@@ -95,14 +95,19 @@ var nodeChecks = []struct {
 	}, mayEvict},
 	{finding{
 		problem:     "does not say who it is",
-		consequence: "Without INFO, clients cannot detect its restarts or a duplicate address.",
+		consequence: "Without INFO, its restarts, a duplicate address and an unsafe eviction policy all go undetected.",
 		advice:      "Grant the ACL permission +info, if the server supports the command.",
 	}, func(h redlock.NodeHealth) bool { return h.ID == "" && h.Version == "" }},
 	{finding{
 		problem:     "reports no run_id",
 		consequence: "Its restarts cannot be detected, so the restart guard does not cover it.",
 		advice:      "Make it persist every write, or keep it down for the longest TTL after a crash.",
-	}, func(h redlock.NodeHealth) bool { return h.ID == "" && h.Version != "" }},
+	}, func(h redlock.NodeHealth) bool { return !redisnode.IsRunID(h.ID) && h.Version != "" }},
+	{finding{
+		problem:     "reports no eviction policy",
+		consequence: "Managed services often evict keys, and evicting a held lock can break mutual exclusion.",
+		advice:      "Check in the service's settings that the policy is noeviction.",
+	}, func(h redlock.NodeHealth) bool { return h.Eviction == "" && (h.ID != "" || h.Version != "") }},
 	{finding{
 		problem:     "does not vote yet",
 		consequence: "It is quarantined after a restart or data loss, because it may have lost locks.",

@@ -135,6 +135,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
 	}
 	printNotes(out, c.masters, nodes)
+	c.printNamespaces(ctx, out, nodes)
 	if worst > 0 {
 		return &exitError{code: worst}
 	}

@@ -82,12 +82,12 @@ func (o *listOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 }
 
 // listHint returns a pointer to redlock list if the name of a free lock looks like a key or a pattern, otherwise nil.
-func listHint(prefix, name string) error {
+func listHint(command, prefix, name string) error {
 	if hint := keyHint(prefix, name); hint != nil {
 		return hint
 	}
 	if strings.ContainsAny(name, "*?[") {
-		return fmt.Errorf("hint: status takes exact names; for a pattern, try redlock list %s", shellQuote(name))
+		return fmt.Errorf("hint: %s takes exact names; for a pattern, try redlock list %s", command, shellQuote(name))
 	}
 	return nil
 }

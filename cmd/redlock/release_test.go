@@ -14,6 +14,8 @@ func TestRelease_RevokesLease(t *testing.T) {
 	_, client := startMasters(t)
 	expectOutput(t, exitFailure, `nobody holds "job"`, "release", "--yes", "job")
 	lease := mustAcquire(t, client.Mutex("job"))
+	expectOutput(t, exitFailure, `release takes exact names; .* redlock list 'j\*'`, "release", "--yes", "j*")
+	expectOutput(t, exitFailure, `do not include the key prefix`, "release", "--yes", "lock:job")
 	expectOutput(t, 0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`,
 		"release", "--yes", "job")
 	if err := lease.Verify(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {

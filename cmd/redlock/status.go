@@ -124,7 +124,7 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 	err := writeLocks(out, all, o.asJSON)
 	for _, l := range all {
 		if outage == nil && len(l.Holders) == 0 && l.Waiting == 0 {
-			printError(o.stderr, listHint(o.Prefix, l.Name))
+			printError(o.stderr, listHint("status", o.Prefix, l.Name))
 		}
 	}
 	return errors.Join(err, outage)

@@ -39,7 +39,8 @@ func TestDoctor_NotesOtherNamespaces(t *testing.T) {
 	expired, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out strings.Builder
-	if c.printNamespaces(expired, &out, make([]redlock.NodeHealth, 1)); !strings.Contains(out.String(), "ran out of time") {
+	c.printNamespaces(expired, &out, make([]redlock.NodeHealth, 1))
+	if !strings.Contains(out.String(), "ran out of time") {
 		t.Errorf("after the timeout: %q", out.String())
 	}
 }

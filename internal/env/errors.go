@@ -15,7 +15,7 @@ import (
 // validForms follows every error about a malformed address.
 const validForms = "write each master as host:port, redis://[user:password@]host[:port][/db], unix:///path, " +
 	"redis+sentinel://host:port[/db]?master_name=NAME[&addr=host:port] or redis+cluster://host:port[?addr=host:port], " +
-	"with rediss for TLS"
+	"with rediss:// for TLS"
 
 var (
 	errUserinfo = errors.New("percent-encode special characters in the user and password")

@@ -46,7 +46,7 @@ func TestRead_AcceptsDays(t *testing.T) {
 
 func TestWarnings_MisspelledPrefixVariable(t *testing.T) {
 	for name, want := range map[string]int{
-		"REDLOCK_PREFIX": 1, "\ufeffREDLOCK_KEY_PREFIX": 1, "REDLOCK_KEY_PREFIX ": 1, keyPrefix: 0, "MY_REDLOCK_PREFIX": 0,
+		"REDLOCK_PREFIX": 1, "\ufeffREDLOCK_KEY_PREFIX": 1, keyPrefix + " ": 1, keyPrefix: 0, "MY_REDLOCK_PREFIX": 0,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, "app")

@@ -18,20 +18,31 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// placeholderConn makes scripts see run_id:0, as some managed services report. The replacement has the same length.
-type placeholderConn struct{ net.Conn }
+// placeholderConn shows a run_id of zeros in place of the server's, as some managed services do.
+type placeholderConn struct {
+	net.Conn
+	id []byte
+}
+
+func (c placeholderConn) zeros() []byte { return bytes.Repeat([]byte("0"), len(c.id)) }
 
 func (c placeholderConn) Write(p []byte) (int, error) {
-	return c.Conn.Write(bytes.ReplaceAll(p, []byte("info, 'run_id:(%x+)'"), []byte("'run_id:0', ':(%x+)'")))
+	return c.Conn.Write(bytes.ReplaceAll(p, c.zeros(), c.id))
+}
+
+func (c placeholderConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	return copy(p, bytes.ReplaceAll(p[:n], c.id, c.zeros())), err
 }
 
 func TestNew_PlaceholderIsNoIdentity(t *testing.T) {
 	t.Parallel()
 	var masters []*redis.Client
 	for _, s := range redistest.Start(t, 3) {
+		id := []byte(s.DB.InfoMap(t.Context(), "server").Item("Server", "run_id"))
 		db := redis.NewClient(&redis.Options{Addr: s.Addr, Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-			return placeholderConn{conn}, err
+			return placeholderConn{conn, id}, err
 		}})
 		t.Cleanup(func() { _ = db.Close() })
 		masters = append(masters, db)

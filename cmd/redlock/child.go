@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -29,6 +30,9 @@ func startChild(path string, argv, env []string) (*child, error) {
 		signal.Notify(make(chan os.Signal, 1), sig) // never read
 	}
 	c := &child{exited: make(chan exitStatus, 1)}
+	if err := c.guardian.start(env); err != nil {
+		printError(os.Stderr, fmt.Errorf("warning: the command's processes would survive if redlock is killed: %w", err))
+	}
 	start := func(path string, argv []string) error {
 		return c.start(&exec.Cmd{Path: path, Args: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	}
@@ -47,6 +51,7 @@ func startChild(path string, argv, env []string) (*child, error) {
 		}
 	}()
 	if err := <-started; err != nil {
+		c.guardian.stop()
 		return nil, err
 	}
 	return c, nil

@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// sysProcAttr gives the command its own process group. On these systems the command survives if redlock dies.
+// sysProcAttr gives the command its own process group. If redlock dies, only the guardian kills it.
 func sysProcAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // descendants finds nothing on these systems, where only the command's own process group is tracked.
@@ -13,3 +13,5 @@ type descendants struct{}
 func (*descendants) track() {}
 
 func (*descendants) groups() map[int]bool { return nil }
+
+func abandonedGroups(_, _, _ int) map[int]bool { return nil }

@@ -25,6 +25,7 @@ type process struct {
 	hasTerminal   bool        // moved to the foreground
 
 	descendants descendants
+	guardian    guardian
 }
 
 func (p *process) start(cmd *exec.Cmd) error {
@@ -34,6 +35,7 @@ func (p *process) start(cmd *exec.Cmd) error {
 		return err
 	}
 	p.pid = cmd.Process.Pid
+	p.guardian.tell(p.pid)
 	return cmd.Process.Release() // reap uses wait4, because Wait does not report stops
 }
 
@@ -123,6 +125,7 @@ func (p *process) cleanUp() (hadLeftovers bool) {
 		}
 		break
 	}
+	p.guardian.stop()
 	if p.hasTerminal {
 		// This process is now in the background, where using the terminal could stop it with SIGTTOU.
 		signal.Ignore(unix.SIGTTOU)

@@ -22,6 +22,15 @@ func raiseSignal(syscall.Signal) {}
 // filterBroadcasts returns signals unchanged, because the command never receives them directly.
 func filterBroadcasts(signals <-chan os.Signal) <-chan os.Signal { return signals }
 
+// guardian does nothing, because the job object ends the command's processes if redlock dies.
+type guardian struct{}
+
+func (*guardian) start([]string) error { return nil }
+
+func (*guardian) stop() {}
+
+func runGuardian([]string) bool { return false }
+
 // exitKilled is the exit code of a killed command, chosen to match Unix.
 const exitKilled = exitSignal + uint32(syscall.SIGKILL)
 
@@ -29,7 +38,8 @@ const exitKilled = exitSignal + uint32(syscall.SIGKILL)
 // group. The job terminates when its last handle is closed, so the command dies with redlock.
 type process struct {
 	*os.Process
-	job windows.Handle
+	job      windows.Handle
+	guardian guardian
 }
 
 func (p *process) start(cmd *exec.Cmd) error {

@@ -25,31 +25,52 @@ func (d *descendants) track() {
 
 // groups returns the set of process groups that contain a descendant.
 func (d *descendants) groups() map[int]bool {
-	byParent := sessionProcesses()
-	groups := make(map[int]bool)
-	for queue := []int{os.Getpid()}; len(queue) > 0; queue = queue[1:] {
-		for _, p := range byParent[queue[0]] {
-			if p.group > 1 && !d.inherited[p.group] { // kill(2) gives 0 and -1 special meanings
-				groups[p.group] = true
-				queue = append(queue, p.pid)
-			}
+	session, _ := unix.Getsid(0) // cannot fail for the caller
+	self := os.Getpid()
+	return groupsBelow(session, d.inherited, func(p procStat) bool { return p.parent == self })
+}
+
+// abandonedGroups returns the process groups that a dead redlock has left in its session. Their link to redlock is
+// gone, so a process counts if it or an ancestor is in commandGroup or has the caller's outerVariable.
+func abandonedGroups(session, redlockGroup, commandGroup int) map[int]bool {
+	outer := os.Getenv(outerVariable) // a nested redlock only appends to it
+	return groupsBelow(session, map[int]bool{redlockGroup: true}, func(p procStat) bool {
+		environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid)) // fails for other users' processes
+		return p.group == commandGroup || outer != "" && bytes.Contains(environ, []byte(outerVariable+"="+outer))
+	})
+}
+
+// groupsBelow returns the process groups of the roots in a session and of their descendants, except the spared ones.
+func groupsBelow(session int, spared map[int]bool, isRoot func(procStat) bool) map[int]bool {
+	var queue []procStat
+	byParent := make(map[int][]procStat)
+	for _, p := range sessionProcesses(session) {
+		switch {
+		case p.group <= 1 || spared[p.group]: // kill(2) gives 0 and -1 special meanings
+		case isRoot(p):
+			queue = append(queue, p)
+		default:
+			byParent[p.parent] = append(byParent[p.parent], p)
 		}
+	}
+	groups := make(map[int]bool)
+	for ; len(queue) > 0; queue = queue[1:] {
+		groups[queue[0].group] = true
+		queue = append(queue, byParent[queue[0].pid]...)
 	}
 	return groups
 }
 
 type procStat struct{ pid, parent, group, session int }
 
-// sessionProcesses returns the other processes of this session by parent. It returns nil if /proc is missing or belongs
-// to another PID namespace.
-func sessionProcesses() map[int][]procStat {
+// sessionProcesses returns the other processes of a session. It returns nil if /proc is missing or belongs to another
+// PID namespace.
+func sessionProcesses(session int) (processes []procStat) {
 	self := os.Getpid()
 	if link, _ := os.Readlink("/proc/self"); link != strconv.Itoa(self) {
 		return nil
 	}
-	session, _ := unix.Getsid(0)      // cannot fail for the caller
 	entries, _ := os.ReadDir("/proc") // a partial list is still useful
-	byParent := make(map[int][]procStat)
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
 		if err != nil || pid == self {
@@ -59,10 +80,10 @@ func sessionProcesses() map[int][]procStat {
 			continue
 		}
 		if p, err := readProcStat(pid); err == nil && p.session == session {
-			byParent[p.parent] = append(byParent[p.parent], p)
+			processes = append(processes, p)
 		}
 	}
-	return byParent
+	return processes
 }
 
 func readProcStat(pid int) (procStat, error) {

@@ -61,8 +61,8 @@ Signals:
   redlock detects this with an idle "cat" process. CMD gets the terminal when it
   reads from it. Ctrl-Z has no effect, because a suspended CMD would block waiters.
 
-  If redlock is killed, Linux kills CMD but not its descendants, and Windows kills
-  both. On other systems, CMD keeps running without the lock.
+  If redlock is killed, CMD and its processes get KILL immediately, and the lock
+  expires within --ttl. On Unix a second process, "redlock __guardian", does that.
 
 Leftover processes:
   Processes that outlive CMD get --kill-after to finish, and are killed before the

@@ -15,6 +15,9 @@ import (
 )
 
 func main() {
+	if runGuardian(os.Args[1:]) {
+		return
+	}
 	logging.Disable() // go-redis would log failures that the returned errors already describe
 	err := execute(os.Args[1:], os.Stdout, os.Stderr)
 	raiseSignal(exitSignalOf(err))

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// startStep starts a script under redlock in a new process group, and returns the ID of the process that runs "$0".
+func startStep(t *testing.T, nodes []string, name, script string) (r *cliProcess, step int) {
+	t.Helper()
+	path, _ := tempPath(t, "step")
+	writeFile(t, path, "trap '' TERM HUP; echo $$ >$0.new; mv $0.new $0.pid; exec sleep 60\n", 0o600)
+	r = &cliProcess{t: t, cmd: redlockCommand(nodes, "run", "--kill-after", "1h", name, "--",
+		"sh", "-c", script, path, program(redlockName), nodes[0])}
+	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	r.start()
+	redistest.Eventually(t, "the step runs", exists(path+".pid"))
+	text, _ := os.ReadFile(path + ".pid")
+	step, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if isRunning(step) {
+			_ = syscall.Kill(step, syscall.SIGKILL)
+		}
+	})
+	return r, step
+}
+
+// isRunning reports whether a process exists and is not a zombie.
+func isRunning(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err == nil && !bytes.Contains(stat, []byte(") Z "))
+}
+
+func TestGuardian_KillsAbandonedSteps(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	for name, script := range map[string]string{
+		"child":             `sh "$0"; exit`,
+		"no-environment":    `env -i sh "$0"; exit`,
+		"other-group":       `timeout 60 sh "$0"; exit`,
+		"below-other-group": `timeout 60 env -i timeout 60 sh "$0"; exit`,
+		"leftover":          `timeout 60 sh "$0" &`,
+		"nested":            `"$1" run --node "$2" --node-timeout 3s inner -- timeout 60 sh "$0"; exit`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, step := startStep(t, nodes, name, script)
+			_ = syscall.Kill(-r.cmd.Process.Pid, syscall.SIGKILL)
+			redistest.Eventually(t, "the step is gone", func() bool { return !isRunning(step) })
+		})
+	}
+}
+
+// Both runs are in the session of the test.
+func TestGuardian_SparesOtherProcesses(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	_, neighbor := startStep(t, nodes, "neighbor", `timeout 60 sh "$0"; exit`)
+	r, daemon := startStep(t, nodes, "job", `setsid sh "$0" & sleep 60`)
+	guardian := children(t, r.cmd.Process.Pid)["exe"]
+	if !isRunning(guardian) {
+		t.Fatal("there is no guardian")
+	}
+	_ = r.cmd.Process.Kill()
+	redistest.Eventually(t, "the guardian is done", func() bool { return !isRunning(guardian) })
+	if !isRunning(neighbor) || !isRunning(daemon) {
+		t.Errorf("the other job runs: %v, the daemon runs: %v", isRunning(neighbor), isRunning(daemon))
+	}
+}
+
+// The init process of a container may never reap an orphan.
+func TestGuardian_ReapedBeforeExit(t *testing.T) {
+	t.Parallel()
+	r, step := startStep(t, redistest.URLs(redistest.Start(t, 1)), "job", `exec sh "$0"`)
+	guardian := children(t, r.cmd.Process.Pid)["exe"]
+	_ = syscall.Kill(step, syscall.SIGKILL)
+	r.wait()
+	if guardian == 0 || syscall.Kill(guardian, 0) == nil {
+		t.Errorf("the guardian %d remains", guardian)
+	}
+}

@@ -43,6 +43,8 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 		return tooShortError("--min-hold", o.minHold)
 	case o.maxHold > 0 && o.minHold > o.maxHold:
 		return usageError("--min-hold %v is longer than --max-hold %v", o.minHold, o.maxHold)
+	case o.releaseOnFailure && o.minHold == 0:
+		return usageError("--release-on-failure does nothing without --min-hold: leave it out")
 	case o.killAfter < 0:
 		return usageError("--kill-after %v is negative", o.killAfter)
 	case o.conflictCode < 0 || o.conflictCode > 255:

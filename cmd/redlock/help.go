@@ -37,7 +37,8 @@ Kinds of lock:
   read-write locks are always fair.
 
   --min-hold keeps the lock after an early exit, so that a host with a lagging clock
-  does not repeat a short job. It does not apply if CMD fails to start.
+  does not repeat a short job. It does not apply if CMD fails to start, nor, with
+  --release-on-failure, if CMD exits with a code other than 0 or is terminated.
 
 Quorum:
   A lock needs a majority of the masters: 3 tolerate one failure, and 5 tolerate two.
@@ -96,8 +97,8 @@ const runExample = `  # Use 3 or 5 independent masters. The variable keeps their
   redlock run migrate -- ./manage.py migrate
 
   # From cron on several hosts: run on one of them, for at most an hour.
-  # The others skip the job silently, so cron sends no mail.
-  redlock run --wait 0 -q -E 0 --min-hold 1m --max-hold 1h nightly -- /usr/local/bin/nightly
+  # The others skip the job silently, so cron sends no mail. A failed job can be retried.
+  redlock run --wait 0 -q -E 0 --min-hold 1m --release-on-failure --max-hold 1h nightly -- /usr/local/bin/nightly
 
   # Three at a time; many readers or one writer; two locks at once.
   redlock run --permits 3 render -- ./render scene.blend

@@ -5,6 +5,7 @@ package main
 import (
 	"math"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -103,5 +104,36 @@ func TestRun_MinHold(t *testing.T) {
 	tryLock(t, nodes, "job").expect(exitNotAcquired, 1, "by its minimum hold")
 	if left := servers[0].DB.PTTL(t.Context(), "lock:job").Val(); left <= 0 || left > 30*time.Second {
 		t.Errorf("the lock is taken for another %v", left)
+	}
+}
+
+func TestRun_ReleaseOnFailure(t *testing.T) {
+	t.Parallel()
+	for _, masters := range []int{1, 3} {
+		nodes := redistest.URLs(redistest.Start(t, masters))
+		run := func(flags, script string) *cliProcess {
+			args := strings.Fields("run --wait 0 -q --min-hold 1m " + flags + " -- sh -c")
+			return start(t, nodes, append(args, script)...)
+		}
+		// Each attempt runs only if the previous one has skipped the minimum hold.
+		run("--release-on-failure a", "exit 3").expect(3, 0, "")
+		run("--release-on-failure a b", "kill -TERM $PPID; sleep 20").expect(143, 0, "")
+		run("--release-on-failure --fair b", "kill -KILL $$").expect(137, 0, "")
+		run("--release-on-failure a b", "true").expect(0, 0, "")
+		run("a", "true").expect(exitNotAcquired, 0, "")
+
+		run("c", "exit 3").expect(3, 0, "")
+		run("c", "true").expect(exitNotAcquired, 0, "")
+	}
+}
+
+// A command that --max-hold has terminated has not succeeded, whatever its exit code.
+func TestRun_ReleaseOnFailureAfterMaxHold(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1)
+	start(t, redistest.URLs(servers), "run", "--min-hold", "2s", "--max-hold", "2s", "--release-on-failure", "job", "--",
+		"sh", "-c", "exec 2>&-; trap 'exit 0' TERM; sleep 20").expectText(exitLeaseLost, "")
+	if keys := servers[0].Keys("lock:job"); len(keys) > 0 {
+		t.Errorf("still locked: %q", keys)
 	}
 }

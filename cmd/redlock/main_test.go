@@ -101,6 +101,7 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 			args: "run job",
 			code: 64, stderr: "redlock: missing --: write it between the lock's name and the command, as in redlock run NAME -- CMD\n",
 		},
+		{args: "run --node a:1 --release-on-failure job -- true", code: 64, stderr: "does nothing without --min-hold"},
 		{args: "run job true", code: 64, stderr: "redlock: missing --: "},
 		{
 			args: "run job ls --all",

@@ -38,6 +38,8 @@ type runOptions struct {
 	fair    bool
 	minHold time.Duration // 0: none
 
+	releaseOnFailure bool // the minimum hold applies only after success
+
 	names  []string
 	argv   []string
 	stderr io.Writer
@@ -65,6 +67,8 @@ func newRunCommand() *cobra.Command {
 		"stop the command before it has held the lock this long (default: no limit)")
 	f.Var(durationflag.New(&o.minHold, 0), "min-hold",
 		"keep the lock at least this long, even if the command exits sooner")
+	f.BoolVar(&o.releaseOnFailure, "release-on-failure", false,
+		"skip --min-hold if the command fails, so that a retry can run")
 	f.Var(durationflag.New(&o.killAfter, 5*time.Second), "kill-after",
 		"grace period before KILL, also for leftover processes; limited by the lease")
 	f.IntVar(&o.permits, "permits", 0, "use a semaphore with `K` permits")
@@ -113,7 +117,7 @@ func (o *runOptions) run(ctx context.Context) error {
 	notifyUnlessIgnored(signals, userSignals) // only now, because they must not interrupt the wait
 	c, err := startChild(path, o.argv, childEnv(lease))
 	if err != nil {
-		printError(o.stderr, o.releaseUnused(client, lease))
+		printError(o.stderr, o.releaseNow(client, lease))
 		return commandError(o.argv, err)
 	}
 	w := watchdog{lease: lease, child: c, policy: newStopPolicy(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
@@ -124,7 +128,11 @@ func (o *runOptions) run(ctx context.Context) error {
 			"as they would go on without the lock. If they should, start them with setsid; "+
 			"if they need more time, raise --kill-after"))
 	}
-	err = lease.Release(context.Background())
+	if o.releaseOnFailure && (status.code != 0 || w.cause != nil) {
+		err = o.releaseNow(client, lease)
+	} else {
+		err = lease.Release(context.Background())
+	}
 	if w.cause != nil {
 		return &exitError{code: exitLeaseLost, err: withReleaseError(w.cause, err)}
 	}
@@ -135,9 +143,8 @@ func (o *runOptions) run(ctx context.Context) error {
 	return nil
 }
 
-// releaseUnused releases a lease whose command never started. It skips the minimum hold, so that another host can run
-// the job.
-func (o *runOptions) releaseUnused(client *redlock.Client, lease *redlock.Lease) error {
+// releaseNow releases a lease without its minimum hold, so that a job that was not done can be run again.
+func (o *runOptions) releaseNow(client *redlock.Client, lease *redlock.Lease) error {
 	ctx := context.Background()
 	if o.minHold == 0 {
 		return lease.Release(ctx)
@@ -184,7 +191,7 @@ func (o *runOptions) acquireUntilSignal(
 	case sig := <-signals:
 		cancel()
 		if r := <-results; r.lease != nil { // the acquisition raced with the signal
-			printError(o.stderr, o.releaseUnused(client, r.lease))
+			printError(o.stderr, o.releaseNow(client, r.lease))
 		}
 		number, _ := sig.(syscall.Signal)
 		err := fmt.Errorf("ended while waiting for %q: %v", strings.Join(o.names, ","), sig)

@@ -54,7 +54,8 @@ Environment of CMD:
   REDLOCK_PERMIT  with --permits, the zero-based index of the permit
   REDLOCK_HOLDER  the holder ID, which is sufficient to release the lock
 
-  REDLOCK_NODES and REDLOCK_PASSWORD are removed; a nested redlock needs --node.
+  REDLOCK_NODES and REDLOCK_PASSWORD are removed, as they may contain credentials.
+  Use --keep-env if CMD takes locks itself.
 
 Signals:
   INT, TERM, HUP and QUIT are forwarded to the process group of CMD, and USR1 and

@@ -31,6 +31,7 @@ type runOptions struct {
 	killAfter    time.Duration
 	conflictCode int  // exit code if the lock is held elsewhere
 	quiet        bool // suppresses contention messages and advice
+	keepEnv      bool // the command inherits the masters' addresses and password
 
 	permits int // 0: not a semaphore
 	shared  bool
@@ -76,6 +77,7 @@ func newRunCommand() *cobra.Command {
 	f.BoolVar(&o.writer, "writer", false, "acquire a read-write lock for writing")
 	f.BoolVar(&o.fair, "fair", false, "acquire the lock in FIFO order")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress contention messages and advice")
+	f.BoolVar(&o.keepEnv, "keep-env", false, "pass REDLOCK_NODES and REDLOCK_PASSWORD on to the command")
 	f.StringVar(&o.Label, "label", "", "holder name shown to other clients (default: host and PID)")
 	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if the lock is held elsewhere")
 	disableFileCompletion(cmd,
@@ -115,7 +117,7 @@ func (o *runOptions) run(ctx context.Context) error {
 	}
 	acquired := time.Now()
 	notifyUnlessIgnored(signals, userSignals) // only now, because they must not interrupt the wait
-	c, err := startChild(path, o.argv, childEnv(lease))
+	c, err := startChild(path, o.argv, o.childEnv(lease))
 	if err != nil {
 		printError(o.stderr, o.releaseNow(client, lease))
 		return commandError(o.argv, err)
@@ -257,13 +259,17 @@ func (o *runOptions) wouldDeadlock(ctx context.Context, l redlock.Locker) bool {
 	return own > 0 && own >= o.permits // otherwise another holder may release a permit
 }
 
-// childEnv returns the command's environment, without the masters' addresses and password. For duplicate names os/exec
-// uses the last entry, so the innermost lock wins.
-func childEnv(lease *redlock.Lease) []string {
-	own := slices.DeleteFunc(os.Environ(), func(entry string) bool {
-		name, _, _ := strings.Cut(entry, "=")
-		return strings.EqualFold(name, nodesVariable) || strings.EqualFold(name, env.Password) // Windows ignores case
-	})
+// withheldVariable lists what enclosing invocations have removed from the environment, "nodes" or "password", so that
+// the errors of a nested client can name the cause.
+const withheldVariable = "REDLOCK_WITHHELD"
+
+// childEnv returns the command's environment, by default without the masters' addresses and password. For duplicate
+// names os/exec uses the last entry, so the innermost lock wins.
+func (o *runOptions) childEnv(lease *redlock.Lease) []string {
+	own := os.Environ()
+	if !o.keepEnv {
+		own = withoutSecrets()
+	}
 	own = append(own,
 		"REDLOCK_NAME="+lease.Name(),
 		fmt.Sprintf("REDLOCK_TOKEN=%d", lease.Token()),
@@ -272,6 +278,24 @@ func childEnv(lease *redlock.Lease) []string {
 	)
 	if permit := lease.Permit(); permit >= 0 {
 		own = append(own, fmt.Sprintf("REDLOCK_PERMIT=%d", permit))
+	}
+	return own
+}
+
+// withoutSecrets returns the environment without the masters' addresses and password.
+func withoutSecrets() []string {
+	own, withheld := os.Environ(), strings.Fields(os.Getenv(withheldVariable))
+	for _, variable := range []string{nodesVariable, env.Password} {
+		own = slices.DeleteFunc(own, func(entry string) bool {
+			name, _, _ := strings.Cut(entry, "=")
+			return strings.EqualFold(name, variable) // Windows ignores case
+		})
+		if os.Getenv(variable) != "" {
+			withheld = append(withheld, strings.ToLower(strings.TrimPrefix(variable, "REDLOCK_")))
+		}
+	}
+	if len(withheld) > 0 {
+		own = append(own, withheldVariable+"="+strings.Join(withheld, " "))
 	}
 	return own
 }

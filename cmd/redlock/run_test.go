@@ -86,6 +86,19 @@ func TestRun_SetsEnvironment(t *testing.T) {
 	}
 }
 
+func TestRun_KeepEnv(t *testing.T) {
+	t.Parallel()
+	nodes := []string{"redis://" + redistest.Start(t, 1, "--requirepass", "secret")[0].Addr}
+	nested := func(outer, inner string) *cliProcess {
+		args := append(strings.Fields("run "+outer+" outer --"), program(redlockName))
+		args = append(args, strings.Fields("run --node-timeout 3s "+inner+" inner -- true")...)
+		return startWithEnv(t, []string{"REDLOCK_PASSWORD=secret"}, nodes, args...)
+	}
+	nested("--keep-env", "").expect(0, 0, "")
+	nested("", "").expect(exitUsage, 1, "no masters")
+	nested("", "--node "+nodes[0]).expect(exitNoQuorum, 1, "check user and password")
+}
+
 // The winner keeps running until the loser has given up.
 func TestRun_MutualExclusion(t *testing.T) {
 	t.Parallel()

@@ -19,6 +19,7 @@ SOAK ?= 60s
 COVERPROFILE ?= cover.out
 SEEDS ?= 15000
 SIMFLAGS ?=
+MUTANTS ?=
 ROUNDS ?= 20
 PAUSES ?= 15s,60s
 SERVERS ?= redis-server@6.2 redis-server@8.8 valkey-server@9.1
@@ -85,8 +86,8 @@ sim: ## Play SEEDS (15000) random schedules against simulated masters (SIMFLAGS=
 	@go test ./internal/testsupport/simtest -run '^TestSimulation$$' -timeout 0 -seed 0 -seeds $$(($(SEEDS) / 5)) $(SIMFLAGS)
 
 .PHONY: mutants
-mutants: ## Put faults into a copy of the source, and check that the tests find each of them
-	@go run ./internal/testsupport/mutants
+mutants: ## Put faults into a copy of the source, and check that the tests find each of them (MUTANTS=regexp)
+	@go run ./internal/testsupport/mutants -only '$(MUTANTS)'
 
 .PHONY: lint
 lint: $(GOLANGCI) $(ACTIONLINT) .bin/releases/$(LINT_BASE) ## Lint all modules and workflows, and check every go.mod

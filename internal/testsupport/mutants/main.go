@@ -1,7 +1,8 @@
 // Command mutants runs the mutation tests. It injects one bug at a time through a build overlay and runs the test or
 // the simulated schedules that must detect it. It must be run from the module root.
 //
-// It exits with status 1 if a mutant survives or no longer matches the source.
+// Mutants quote the source, so it first checks that all of them still match. It exits with status 1 if one does not, or
+// if one survives.
 package main
 
 import (
@@ -15,11 +16,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
-
-	"github.com/yuin/gopher-lua/parse"
 )
 
 // A mutant is a deliberate bug, expressed as a text replacement.
@@ -65,12 +64,21 @@ func (d detector) args(seed uint64) []string {
 func main() {
 	only := flag.String("only", "", "run only mutants whose name matches this regular expression")
 	seed := flag.Uint64("seed", 1, "the first seed")
+	matchOnly := flag.Bool("match", false, "only check that the mutants match the source")
 	flag.Parse()
-	wanted, survivors := regexp.MustCompile(*only), 0
-	for _, m := range mutants {
-		if !wanted.MatchString(m.name) {
-			continue
-		}
+	selected, err := selectMutants(*only)
+	if err == nil {
+		err = match(selected)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	if *matchOnly {
+		return
+	}
+	survivors := 0
+	for _, m := range selected {
 		start := time.Now()
 		found, err := m.run(*seed)
 		if err != nil {
@@ -87,6 +95,19 @@ func main() {
 		fmt.Fprintf(os.Stderr, "%d faults were not found\n", survivors)
 		os.Exit(1)
 	}
+}
+
+// selectMutants returns the mutants whose name matches a regular expression.
+func selectMutants(pattern string) ([]mutant, error) {
+	wanted, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+	selected := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool { return !wanted.MatchString(m.name) })
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no mutant's name matches %s", pattern)
+	}
+	return selected, nil
 }
 
 // Patterns of failures in the output of go test.
@@ -129,18 +150,9 @@ func (m mutant) run(seed uint64) (string, error) {
 
 // writeOverlay writes the mutated file to dir and returns the path of a build overlay that substitutes it.
 func (m mutant) writeOverlay(dir string) (overlay string, err error) {
-	source, err := os.ReadFile(m.file)
+	text, err := m.apply()
 	if err != nil {
 		return "", err
-	}
-	if n := strings.Count(string(source), m.old); n != 1 {
-		return "", fmt.Errorf("%s has this text %d times, not once: update the mutant\n%s", m.file, n, m.old)
-	}
-	text := strings.Replace(string(source), m.old, m.new, 1)
-	if filepath.Ext(m.file) == ".lua" { // a syntax error would fail any test, and pass for a detection
-		if _, err := parse.Parse(strings.NewReader(text), m.file); err != nil {
-			return "", err
-		}
 	}
 	mutated, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
 	path, err := filepath.Abs(m.file)

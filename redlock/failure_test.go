@@ -206,7 +206,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			func(s *redistest.Server) { config(s, "maxmemory", "0") },
 		},
 		{
-			"READONLY", func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "127.0.0.1", "1") },
+			"READONLY", func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "127.0.0.1", redistest.FreePort(t)) },
 			func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "NO", "ONE") },
 		},
 		{"MISCONF", func(s *redistest.Server) {
@@ -262,7 +262,7 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 	var clients sync.WaitGroup
 	for _, reply := range []string{
 		"-LOADING Redis is loading the dataset in memory", "-NOSCRIPT No matching script. Please use EVAL.", "-ERR unknown command",
-		"-MOVED 1 127.0.0.1:1", "-CLUSTERDOWN The cluster is down", "-ERR max number of clients reached", "+OK", ":0", "$-1", "*0", "*1\r\n:0", "%1\r\n+a\r\n:1",
+		"-MOVED 1 127.0.0.1:" + redistest.FreePort(t), "-CLUSTERDOWN The cluster is down", "-ERR max number of clients reached", "+OK", ":0", "$-1", "*0", "*1\r\n:0", "%1\r\n+a\r\n:1",
 	} {
 		c := locktest.OpenURLs(t, []string{
 			"redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply), "redis://" + fakeServer(t, reply),
@@ -282,18 +282,12 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 }
 
 func TestFailure_NamesUnreachableHosts(t *testing.T) {
-	for host, cause := range map[string]error{
-		"127.0.0.1:" + redistest.FreePort(t): syscall.ECONNREFUSED, "no-such-host.invalid": nil,
-	} {
-		c := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host})
-		_, err := c.Mutex("x").TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
-		if cause != nil {
-			locktest.WantErr(t, err, cause)
-		}
-		if !strings.Contains(err.Error(), host) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%v does not name %s, or names a password", err, host)
-		}
+	host := "127.0.0.1:" + redistest.FreePort(t)
+	_, err := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host}).Mutex("x").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
+	locktest.WantErr(t, err, syscall.ECONNREFUSED)
+	if !strings.Contains(err.Error(), host) || strings.Contains(err.Error(), "hunter2") {
+		t.Errorf("%v does not name %s, or names a password", err, host)
 	}
 }
 

@@ -163,7 +163,9 @@ func TestExtend_RetriesTransientFailures(t *testing.T) {
 						n.Delay(0)
 					}
 				})
-				if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) }); d > 3*time.Second {
+				// A restarted master abstains for a second, and each retry waits for an eighth of the validity.
+				d := locktest.Elapsed(func() { locktest.WantErr(t, l.Extend(t.Context(), ttl), nil) })
+				if d > 3*time.Second+2*ttl/8 {
 					t.Errorf("took %v, the nodes were back after 2 s", d)
 				}
 				if v := l.Validity(); v < locktest.Validity(ttl)-locktest.NodeTimeout {

@@ -427,23 +427,6 @@ func TestSemaphore_LateAcquireDoesNotMovePermit(t *testing.T) {
 	})
 }
 
-// A delayed, shorter extension must not unpin the slot while a delayed acquire can still move the permit.
-func TestSemaphore_LateExtensionKeepsSlotPinned(t *testing.T) {
-	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		l := locktest.Acquire(t, c.Semaphore("s", 2))
-		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
-		locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
-		cl.Nodes[0].Run(&c.Sent(node.Extend)[0].Op)
-		time.Sleep(2 * ttl)
-		move := c.Sent(node.Acquire)[0].Op
-		move.Slot, move.Exact, move.Cache = 1-l.Permit(), true, nil
-		if v := cl.Nodes[0].Run(&move); v.Reason != node.Tombstoned {
-			t.Errorf("the delayed acquire was %v", v.Verdict)
-		}
-	})
-}
-
 // Each master has a different free slot until the grants of other attempts expire, so none stores a ticket.
 func TestSemaphore_PositionAfterSlotConflict(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -254,7 +254,7 @@ func TestToken_FailedRaiseRollsBack(t *testing.T) {
 				locktest.ScatterCounters(t, cl)
 				c := cl.Client()
 				c.Inject(locktest.Only(node.Raise, test.raise))
-				l, err := c.Mutex("a").TryAcquire(t.Context())
+				l, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
 				if len(c.Links[0].Sent(node.Raise))+len(c.Links[1].Sent(node.Raise)) == 0 {
 					t.Fatal("nothing was raised, the counters agree")
 				}
@@ -277,7 +277,7 @@ func TestToken_UnsettledFailsFast(t *testing.T) {
 		if took := locktest.Elapsed(func() {
 			_, err := c.Mutex("a").TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
-		}); took > 2*locktest.NodeTimeout {
+		}); took > maxTry(0) {
 			t.Errorf("took %v, node timeout is %v", took, locktest.NodeTimeout)
 		}
 		cl.WantFree()

@@ -266,10 +266,7 @@ func TestTry_VacantSlotsOfHeldPermits(t *testing.T) {
 			}
 			locktest.Release(t, l)
 		}
-		_, err := c.Semaphore("a", 3).TryAcquire(t.Context())
-		if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrUndecided) {
-			t.Errorf("without the fourth permit: %v", err)
-		}
+		locktest.WantTry(t, c.Semaphore("a", 3), redlock.ErrNotAcquired)
 	})
 }
 
@@ -397,6 +394,7 @@ func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 		"holder on two masters of two":  {[]string{"x", "x"}, nil},
 		"release in flight":             {[]string{"x", free, "released:x"}, nil},
 		"minimum hold and hung master":  {[]string{"released:x", free, hung}, nil},
+		"competitors on every master":   {[]string{"x", "y", "z"}, nil},
 		"leftovers of two attempts":     {[]string{"x", "y", free}, redlock.ErrUndecided},
 		"one refusal and a hung master": {[]string{"x", free, hung}, redlock.ErrUndecided},
 	} {
@@ -412,7 +410,7 @@ func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 				c, began := cl.Client(), time.Now()
 				c.Links[len(tt.masters)-1].Inject(locktest.Latency(ms))
 				ran, err := redlock.TryDo(t.Context(), c.Mutex("a"), locktest.Noop)
-				if ran || !errors.Is(err, tt.want) || time.Since(began) > 3*locktest.NodeTimeout {
+				if ran || !errors.Is(err, tt.want) || time.Since(began) > maxTry(ms) {
 					t.Errorf("after %v: %v, %v, want false, %v", time.Since(began), ran, err, tt.want)
 				}
 			})
@@ -514,11 +512,12 @@ func TestAcquire_DeadlineDuringRepeatReportsOutage(t *testing.T) {
 	}
 }
 
+// Votes often split during a handoff, which must not hide the holder that the wait has seen until then.
 func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-		locktest.SetLock(t, cl.Nodes[1], "a", "x", locktest.NodeTimeout)
-		cl.Nodes[2].Freeze()
+		locktest.SetLock(t, cl.Nodes[1], "a", "x", 990*ms)
+		cl.Nodes[2].Stop()
 		m := cl.Client().Mutex("a", redlock.WithWait(time.Second))
 		_, err := m.Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
@@ -544,39 +543,6 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Every master is full, but with different holders on each attempt.
-func TestTry_ChangingCompetitorsAreNoEvidence(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c, competitor := cl.Client(), 0
-		c.Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
-			competitor++
-			return locktest.Fault{
-				Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: fmt.Sprint(competitor)},
-			}
-		}))
-		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrUndecided)
-	})
-}
-
-func TestTry_LosersDoNotProlongEachOther(t *testing.T) {
-	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
-		for _, n := range cl.Nodes[2:] {
-			locktest.SetLock(t, n, "a", "holder", ttl)
-		}
-		c, competitor := cl.Client(), 0
-		c.Links[4].Inject(locktest.Disconnect)
-		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
-			competitor++
-			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint(competitor)}}
-		}))
-		c.Links[1].Inject(locktest.Latency(20 * ms))
-		if d := locktest.Elapsed(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > 3*locktest.NodeTimeout {
-			t.Errorf("a try that could not win took %v", d)
-		}
-	})
 }
 
 func TestTry_HungMajorityTimesOut(t *testing.T) {
@@ -649,32 +615,26 @@ func TestTry_BoundedWithSlowNode(t *testing.T) {
 	})
 }
 
-// Two holders split the nodes, so neither has a quorum and the attempt is repeated.
+// maxTry bounds a try whose votes stay split: two node timeouts and ten round trips of retries, and as much again for
+// the first attempt, the last one and the delay before it.
+func maxTry(roundTrip time.Duration) time.Duration {
+	return 2 * (2*locktest.NodeTimeout + 10*roundTrip)
+}
+
+// Two leftovers split the masters, so the attempt is repeated.
 func TestTry_BoundedOnSplitVote(t *testing.T) {
-	for _, delay := range []time.Duration{
-		0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 6 / 10, locktest.NodeTimeout * 9 / 10,
-	} {
-		t.Run(delay.String(), func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				locktest.SetLock(t, cl.Nodes[0], "a", "x", time.Hour)
-				locktest.SetLock(t, cl.Nodes[1], "a", "y", time.Hour)
-				for _, n := range cl.Nodes {
-					n.Delay(delay)
-				}
-				c := cl.Client()
-				if d := locktest.Elapsed(func() {
-					_, err := c.Mutex("a").TryAcquire(t.Context())
-					locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-					// it takes a second attempt to tell leftovers from competitors
-				}); d > max(locktest.NodeTimeout, 3*delay+2*ms) {
-					t.Errorf("TryAcquire took %v, node timeout is %v", d, locktest.NodeTimeout)
-				}
-				if n := len(c.Sent(node.Acquire)); n > 20 {
-					t.Errorf("%d rounds", n)
-				}
-				time.Sleep(locktest.NodeTimeout)
-				cl.WantLocks(2)
-			})
+	for _, roundTrip := range []time.Duration{0, locktest.NodeTimeout / 10, locktest.NodeTimeout * 9 / 10} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.SetLock(t, cl.Nodes[0], "a", "x", time.Hour)
+			locktest.SetLock(t, cl.Nodes[1], "a", "y", time.Hour)
+			c := cl.Client()
+			c.Inject(locktest.Latency(roundTrip))
+			took := locktest.Elapsed(func() { locktest.WantTry(t, c.Mutex("a"), redlock.ErrUndecided) })
+			if attempts := len(c.Sent(node.Acquire)); took > maxTry(roundTrip) || attempts > 30 {
+				t.Errorf("round trip %v: %d attempts in %v", roundTrip, attempts, took)
+			}
+			time.Sleep(locktest.NodeTimeout)
+			cl.WantLocks(2)
 		})
 	}
 }

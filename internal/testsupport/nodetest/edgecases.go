@@ -44,6 +44,10 @@ func EdgeCases(t *testing.T, n node.Node) {
 			Slot: slot, Exact: true, Holder: holder, TTL: longTTL, CounterTTL: longTTL,
 		}
 	}
+	anySlot := func(op *node.Op) *node.Op {
+		op.Exact = false
+		return op
+	}
 	reader := func(kind node.Kind, holder string, number int64) *node.Op {
 		return &node.Op{
 			Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder,
@@ -93,10 +97,11 @@ func EdgeCases(t *testing.T, n node.Node) {
 		{"a permit", permit(node.Acquire, "d", 1), granted},
 		{"an acquire moves it", permit(node.Acquire, "d", 0), granted},
 		{"extend of a permit", permit(node.Extend, "d", 0), granted},
-		{"a late acquire does not move it any more", permit(node.Acquire, "d", 1), refused(node.Tombstoned)},
+		{"its late first request does not move it back", anySlot(permit(node.Acquire, "d", 1)), func(v node.Vote) bool {
+			return v.Verdict == node.Granted && v.Slot == 0
+		}},
 		{"repair of a permit", permit(node.Repair, "e", 1), granted},
-		{"nor one that was repaired", permit(node.Acquire, "e", 0), refused(node.Tombstoned)},
-		{"a release ends the tombstone", permit(node.Release, "e", 1), granted},
+		{"release of a permit", permit(node.Release, "e", 1), granted},
 		{"so the permit can be had again", permit(node.Acquire, "e", 1), granted},
 		{"a reader", reader(node.Acquire, "f", 0), granted},
 		{"another reader", reader(node.Acquire, "g", 0), granted},

@@ -84,8 +84,8 @@ func (c *Call) Delivery() Delivery {
 	}
 }
 
-// MarkReused records that the call depends on state that is older than the call: an existing connection, or an earlier
-// failure to connect.
+// MarkReused records that the call depends on state that is older than the call: an existing connection, an earlier
+// failure to connect, or the belief that the server has a script or accepts batches.
 func (c *Call) MarkReused() { c.reused.Store(true) }
 
 // MayBeStale reports whether the call got no reply and was marked by [Call.MarkReused]. Such a failure does not show

@@ -35,3 +35,13 @@ func TestDial_SlowLookupFinishes(t *testing.T) {
 		})
 	}
 }
+
+// The first dial goes to a master whose host is gone, and would last until the DialTimeout of go-redis.
+func TestDial_HungDialDoesNotDelayFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(pipeServer)
+		s.dialDelay.Store(int64(5 * time.Second))
+		time.AfterFunc(nodeTimeout, func() { s.dialDelay.Store(0) })
+		wantReply(t, s.open(t, redis.Options{Addr: FailoverAddr}), nodeTimeout+FailoverLag)
+	})
+}

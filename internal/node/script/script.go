@@ -53,7 +53,7 @@ var check = newScript("clock quarantine horizon long/index node/check", func(op 
 })
 
 var probe = newScript("quarantine node/probe", func(op *node.Op, w *Writer) {
-	w.add(op.Guard.Record, op.Guard.DetectedAt)
+	w.add(op.Guard.Record, op.Guard.Horizon, op.Guard.DetectedAt)
 }, func(op *node.Op, w *Writer) {
 	w.add(op.Guard.QuarantinePolicy(), op.Floor)
 })

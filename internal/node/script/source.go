@@ -20,8 +20,8 @@ func fromText(text string, keys, args encoder) *Script {
 	return &Script{Text: text, Digest: hex.EncodeToString(sum[:]), keys: keys, args: args}
 }
 
-// source concatenates the named files and inlines their constants. It drops comment lines, because a server that lacks
-// a script may be sent many copies.
+// source concatenates the named files and inlines their constants. It drops comment lines, because every connection
+// sends the text of each script that it uses.
 func source(names string) string {
 	var text strings.Builder
 	for name := range strings.FieldsSeq(names) {
@@ -30,7 +30,7 @@ func source(names string) string {
 			panic(err) //nolint:forbidigo // only during initialization, if the name of an embedded file is misspelled
 		}
 		for line := range strings.Lines(string(part)) {
-			if !strings.HasPrefix(line, "--") {
+			if !strings.HasPrefix(strings.TrimSpace(line), "--") {
 				text.WriteString(line)
 			}
 		}

@@ -3,7 +3,7 @@
 -- than LONGEST ms. Earlier releases write only END, and read the whole value as a number.
 
 -- parseHorizon returns END and LONGEST. Every connection creates the key, so it is missing only after a flush, which
--- has also removed the locks that it covered.
+-- has also removed the locks that it covered. If an earlier release wrote it, the time left stands in for LONGEST.
 local function parseHorizon(value, now)
   local ends, longest = string.match(value or '0', '^(%d+)%.?(%d*)')
   ends = tonumber(ends)
@@ -12,8 +12,8 @@ end
 
 local function storeHorizon(key, ends, longest) redis.call('SET', key, string.format('%.0f.%.0f', ends, longest)) end
 
--- extendHorizon makes the horizon, which has the given value, cover a lock that lasts for lifetime ms. END includes
--- HORIZON_SLACK so that it is rarely written.
+-- extendHorizon makes the horizon, which has the given value, cover a lock that lasts for lifetime ms. It moves END
+-- HORIZON_SLACK further than necessary, so that the following locks need not write it again.
 local function extendHorizon(key, value, now, lifetime)
   local ends, longest = parseHorizon(value, now)
   if ends < now + lifetime or longest < tonumber(lifetime) then

@@ -17,15 +17,16 @@ local function dequeue(queue, waiters, waiter)
   redis.call('HDEL', waiters, waiter)
 end
 
--- minHeartbeat is how many ms a ticket must have left to count. Steps set it to MIN_HEARTBEAT to skip waiters that have
--- missed a heartbeat and may have crashed. An acquire does not, as it must never overtake a live ticket.
+-- minHeartbeat is how many ms a ticket must have left for eachTicket to visit it. A step that wakes waiters sets it to
+-- MIN_HEARTBEAT, so as not to waste the wake-up on one that has missed a heartbeat and may have crashed. An acquire
+-- leaves it at 0, as it must never overtake a live ticket.
 local minHeartbeat = 0
 
 -- eachTicket calls visit(waiter, mode, channel, ms left, rank) for each live ticket in order, starting at rank from
 -- (default 0), until visit returns true. It removes the expired tickets that it encounters.
 local function eachTicket(queue, waiters, now, visit, from)
   from = from or 0
-  local last = from -- first one, then eight at a time
+  local last = from -- most callers stop at the first ticket, so it is read alone, and the rest eight at a time
   while true do
     local page = redis.call('ZRANGE', queue, from, last)
     if #page == 0 then
@@ -59,6 +60,7 @@ local function enqueue(queue, waiters, now, micros, waiter, number, mode, channe
     last = number
   end
   local metadata = newMetadata(now, mode, channel)
+  -- One call stores the ticket and updates the field of its primitive, if necessary: see the top of this file.
   if blocker then
     redis.call('HSET', waiters, 'last', last, waiter, metadata, '*', blocker)
   elseif tonumber(mode) and tonumber(mode) > tonumber(redis.call('HGET', waiters, 'permits') or 0) then

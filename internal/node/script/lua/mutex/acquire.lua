@@ -20,6 +20,7 @@ end
 
 -- checkQueues returns the refusal if another waiter comes first, otherwise nil.
 local function checkQueues()
+  -- Every caller respects a reservation, but only a fair one respects the tickets.
   for i = 1, names do
     if reservationBlocks(KEYS[queues + i], values[reservations + i], waiter) then
       return {CODE_AHEAD, redis.call('PTTL', KEYS[reservations + i]), i - 1}
@@ -28,12 +29,13 @@ local function checkQueues()
   if mode == 'U' then
     return nil
   end
-  if state == 'settled' then
+  if state == 'settled' then -- store the ticket first, so that it keeps its position even if this master has lost it
     enqueueAll()
   end
   for i = 1, names do
     local left = heartbeatAhead(KEYS[queues + i], KEYS[waiters + i], now, waiter, state == 'settled')
     if left then
+      -- If the lock is held as well, name the holder, which tells the caller more than a waiter does.
       local other = redis.call('GET', KEYS[locks + i])
       if other and other ~= holder then
         return {CODE_REFUSED, other, redis.call('PTTL', KEYS[locks + i]), i - 1}
@@ -54,6 +56,7 @@ local function takeLocks()
   for i = 1, names do
     local lock = KEYS[locks + i]
     if not redis.call('SET', lock, holder, 'NX', 'PX', ttl) then
+      -- If the key has another type, other is an error. It is returned only after the earlier names are given back.
       local other = redis.pcall('GET', lock)
       if other ~= holder then
         if i > 1 then
@@ -75,7 +78,8 @@ if refusal then
   if waiter ~= '' then
     number, position = enqueueAll(refusal[2], refusal[1] == CODE_REFUSED and refusal[4])
     for i = 1, names do
-      if values[reservations + i] == waiter then -- it was woken, but cannot get all locks, so those behind it may try
+      -- This name was reserved for the waiter, which cannot get all of its locks. Pass it on to those behind.
+      if values[reservations + i] == waiter then
         redis.call('DEL', KEYS[reservations + i])
         if redis.call('EXISTS', KEYS[locks + i]) == 0 then
           wakeNext(KEYS[queues + i], KEYS[waiters + i], KEYS[reservations + i], now, nil, waiter)

@@ -27,7 +27,8 @@ local function delegate(script, keys, args)
   return type(reply) == 'table' and reply.err or reply
 end
 
--- Acquires come first, because a server that is out of memory would accept them after a DEL.
+-- Acquires come first. A server that is out of memory must refuse them, but lets a script continue after its first
+-- write, which the DEL of a release would be.
 if acquires > 0 then
   local n, policy, channel = acquires, ARGV[3], ARGV[4]
   local guarded = policy ~= ''
@@ -38,13 +39,15 @@ if acquires > 0 then
   local holders, clocks, options = 4, 4 + n, 4 + 2 * n
   keysRead, argsRead = waiters + n, options + n
 
+  -- The fast path takes each lock that is free and has no tombstone, reservation or copy. Usually no name has any of
+  -- these, which one call shows. It does not read the queues, as only fair acquires respect tickets.
   local values = call('MGET', unpack(KEYS, 1, counters + n))
   if not guarded or values[1] and #values[1] <= RUN_ID_LENGTH then -- a record that is only an id: no quarantine
     local allClear = call('EXISTS', unpack(KEYS, tombstones + 1, copies + n)) == 0
     local now, micros = clock()
     local longest, parsed, ttl, counterTTL
     for i = 1, n do
-      if ARGV[options + i] ~= parsed then
+      if ARGV[options + i] ~= parsed then -- consecutive acquires usually have the same options
         parsed = ARGV[options + i]
         ttl, counterTTL = string.match(parsed, optionsPattern)
       end
@@ -61,10 +64,11 @@ if acquires > 0 then
       end
     end
     if guarded and longest then
-      extendHorizon(horizon, values[2], now, longest) -- before acquire, which may change that value
+      extendHorizon(horizon, values[2], now, longest) -- now, as the general script below would outdate values[2]
     end
   end
 
+  -- The general script handles the rest.
   for i = 1, n do
     if not replies[i] then
       local holder, ttl, counterTTL, waits = ARGV[holders + i], string.match(ARGV[options + i], optionsPattern)
@@ -82,6 +86,7 @@ if releases > 0 then
   local locks, reservations, queues, waiters = keysRead, keysRead + n, keysRead + 2 * n, keysRead + 3 * n
   local holders = argsRead
 
+  -- The fast path deletes each lock that belongs to its holder and has no waiters.
   local values = call('MGET', unpack(KEYS, locks + 1, locks + n))
   local noWaiters = call('EXISTS', unpack(KEYS, queues + 1, queues + n)) == 0
   local freed = {}

@@ -15,7 +15,8 @@ for i = 1, names do
   local before = redis.call('ZSCORE', queue, waiter)
   local n, p = enqueue(queue, waiters, now, micros, waiter, ticket, mode, channel)
   number, position = math.max(number, n), math.max(position, p)
-  if before and tonumber(before) < n and p > 1 and redis.call('EXISTS', lock) == 0 then -- it has let others pass
+  -- The ticket has moved back, so another waiter may now be first for a free lock. No release will come to wake it.
+  if before and tonumber(before) < n and p > 1 and redis.call('EXISTS', lock) == 0 then
     wakeNext(queue, waiters, reservation, now)
   end
   if redis.call('EXISTS', lock) == 1 or reservationBlocks(queue, redis.call('GET', reservation), waiter) or

@@ -4,8 +4,7 @@
 
 local holder, names, ttl, clientMicros, counterTTL, policy, lifetime = unpack(ARGV, 1, 7)
 names = tonumber(names)
-local guard = policy ~= '' and {record = KEYS[1], horizon = KEYS[2], detectedAt = KEYS[3]}
-local tombstone = guard and 4 or 1
+local tombstone = policy ~= '' and 4 or 1 -- the index in KEYS; the keys of the restart guard come before it
 
 -- Offsets in KEYS: the lock of name i is KEYS[locks + i].
 local counters = tombstone
@@ -15,13 +14,15 @@ local queues = locks + names
 local waiters = queues + names
 local copies = waiters + names
 
--- MGET treats a key of another type as missing, and the TTLs are valid, so nothing can fail once the locks are set.
+-- values[i] is the value of KEYS[i]. Redis does not undo a script that fails, so nothing may fail once the locks are
+-- set. That is why MGET reads the counters: unlike GET, it treats a key of another type as missing.
 local values = redis.call('MGET', unpack(KEYS, 1, reservations + names))
 if values[tombstone] then
   return {CODE_TOMBSTONED}
 end
 local now, micros = clock()
-local abstention = guard and checkQuarantine(guard, values[1], policy, micros, clientMicros)
+local guard = policy ~= '' and newGuard(1, policy, clientMicros, micros)
+local abstention = guard and checkQuarantine(guard, values[1])
 if abstention then
   return abstention
 end

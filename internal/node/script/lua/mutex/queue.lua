@@ -21,10 +21,13 @@ local function reservationBlocks(queue, reservedFor, waiter)
   return not mine or other and other < mine
 end
 
--- wakeNext wakes the first waiter and, given the key of the reservation, reserves the lock for it. If that waiter has
--- no subscription, it also wakes the next, which can try when the reservation expires. It ignores fair tickets that are
--- not first, as they cannot get the lock, as well as skip and, if behind is set, all waiters up to that one. A lock
--- that a waiter cannot use therefore only moves down the queue, which guarantees termination.
+-- wakeNext wakes the first waiter that can use a free lock. If that waiter has no subscription, it also wakes the next,
+-- which can try when the reservation expires. A fair waiter can use the lock only if it is first in the queue.
+--
+-- reservation  optional: the key in which to reserve the lock for the waiter
+-- skip         optional: a waiter not to wake
+-- behind       optional: wake only waiters behind this one. A group that cannot use the lock passes it on like this,
+--              so the lock only moves down the queue, and two groups cannot wake each other forever
 local function wakeNext(queue, waiters, reservation, now, skip, behind)
   local woken, passed, skipped = 0, false, 0
   eachTicket(queue, waiters, now, function(waiter, mode, channel)

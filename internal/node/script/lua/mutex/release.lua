@@ -2,7 +2,7 @@
 -- tombstone that refuses the call. A lock with a minimum hold stays, but without its holder, so it cannot be extended.
 --
 -- minHold   how long the locks stay; 0: delete them
--- rollback  1: the attempt failed, so wake waiters only if it caused a refusal, or its fair ticket is no longer first
+-- rollback  1: it undoes a failed attempt
 -- waiter    optional: it keeps waiting, so its ticket is stored again wherever a lock is released
 --
 -- Replies  CODE_GRANTED
@@ -27,12 +27,13 @@ for i = 1, names do
     if waiter or redis.call('EXISTS', KEYS[queues + i]) == 1 then
       contended[#contended + 1] = i
     end
-  elseif type(other) == 'table' then
+  elseif type(other) == 'table' then -- an error
     refusal = refusal or other
-  elseif other ~= RELEASED_PREFIX .. holder then
+  elseif other ~= RELEASED_PREFIX .. holder then -- otherwise this release is a repetition
     refusal = refusal or {CODE_REFUSED, other or '', redis.call('PTTL', lock), i - 1}
   end
 end
+-- If the lock was here, the call in doubt has arrived, and no tombstone is needed unless there may be a second one.
 if tombstoneTTL ~= '0' and (refusal or forceTombstone == '1') then
   redis.call('SET', tombstone, '', 'PX', tombstoneTTL)
 end
@@ -48,6 +49,8 @@ for _, i in ipairs(contended) do
     local _, position = enqueue(KEYS[queues + i], KEYS[waiters + i], now, micros, waiter, ticket, mode, channel)
     overtaken = mode == 'F' and position > 1
   end
+  -- A release wakes the next waiter. Rollbacks are frequent under contention, and most have kept nobody from the lock.
+  -- One wakes a waiter only if this attempt caused the latest refusal, or another fair waiter now comes first.
   if rollback == '0' then
     wakeNext(KEYS[queues + i], KEYS[waiters + i], minHold == '0' and KEYS[reservations + i] or nil, now)
   elseif overtaken or redis.call('HGET', KEYS[waiters + i], '*') == holder then

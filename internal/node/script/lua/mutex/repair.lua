@@ -6,9 +6,8 @@ local holder, names, ttl, token, counterTTL, policy, lifetime, clientMicros = un
 names = tonumber(names)
 local tombstone = KEYS[1]
 local locks, counters, guards = 1, 1 + names, 1 + 2 * names -- offsets in KEYS
-local guard = policy and {record = KEYS[guards + 1], horizon = KEYS[guards + 2], detectedAt = KEYS[guards + 3]}
 
-local values = redis.call('MGET', tombstone, unpack(KEYS, counters + 1, guard and guards + 2 or counters + names))
+local values = redis.call('MGET', tombstone, unpack(KEYS, counters + 1, policy and guards + 2 or counters + names))
 if values[1] then
   return {CODE_TOMBSTONED}
 end
@@ -22,9 +21,10 @@ for i = 1, names do
   redis.call('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)
   storeCounter(KEYS[counters + i], math.max(tonumber(values[1 + i]) or 0, tonumber(token)), counterTTL)
 end
-if guard then
+if policy then
   local now, micros = clock()
-  extendHorizon(guard.horizon, values[names + 3], now, lifetime)
-  checkQuarantine(guard, values[names + 2], policy, micros, clientMicros) -- detects a flush
+  local guard, record, horizon = newGuard(guards + 1, policy, clientMicros, micros), unpack(values, names + 2)
+  extendHorizon(guard.horizon, horizon, now, lifetime)
+  checkQuarantine(guard, record) -- a repair is no vote, but if a flush has removed the lock, this starts the quarantine
 end
 return CODE_GRANTED

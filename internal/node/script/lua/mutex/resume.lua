@@ -9,7 +9,8 @@ for i = 1, names do
     return {CODE_REFUSED, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1, 0, 0}
   end
   for _, copy in ipairs(copiesIn(KEYS[copies + i], now, holder)) do
-    if copy.holder ~= detached then -- the lock was reloaded from an outdated file
+    -- Another holder's copy shows that the detached lock has ended, and was only reloaded from an outdated file.
+    if copy.holder ~= detached then
       return {CODE_REFUSED, copy.holder, copy.left, i - 1, 0, 0}
     end
   end

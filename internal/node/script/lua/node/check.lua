@@ -8,25 +8,28 @@
 --
 -- Replies  {record, age, remaining, longest, behind, indexed}  see node.RestartState; times are in ms
 
-local guard, index = {record = KEYS[1], horizon = KEYS[2], detectedAt = KEYS[3]}, KEYS[4]
 local policy, clientMicros, restart, expected, endsIn, lifetime = unpack(ARGV, 1, 6)
 
 local now, micros = clock()
+local guard, index = newGuard(1, policy, clientMicros, micros), KEYS[4]
 if policy == '' then
-  return {currentRecord(guard, policy), 0, 0, 0, 0, 0}
+  return {currentRecord(guard), 0, 0, 0, 0, 0}
 end
--- This comes first, so that a master that is out of memory accepts the connection. It must not keep a client that lacks
--- the permission from detecting a restart.
+-- A server that is out of memory accepts this write, and then the rest of the script, so clients can still connect. An
+-- error is ignored, because a client whose ACL forbids the command must still detect a restart.
 pcall(removeExpired, index, now)
 
-local behind = clientMicros - (redis.call('GET', guard.detectedAt) or 0) < -MAX_SKEW_MICROS
-local record = updateRecord(guard, policy, micros, clientMicros, behind and restart == '1')
-local id, start, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
-local age = id and quarantineAge(guard, start, micros, clientMicros) or 0
+local clientIsBehind = clientMicros - (redis.call('GET', guard.detectedAt) or 0) < -MAX_SKEW_MICROS
+local record = updateRecord(guard, clientIsBehind and restart == '1')
+local id, since, length = string.match(record, '^(%x+) %a+ (%d+) (%d+)$')
+local age = id and quarantineAge(guard, since) or 0
 local ends, longest = parseHorizon(redis.call('GET', guard.horizon), now)
+
+-- If the record has changed, the master has lost data again, and what the client has learned is outdated.
 if id and record == expected then
-  -- age may come from the client's clock. From here on only the master's counts, so SINCE has to match it. The cap
-  -- limits how much a clock that is set back can prolong the quarantine.
+  -- From now on only the master's clock measures the age, so SINCE is rewritten by that clock. It lies far enough in
+  -- the past to show that the first MAX_ROUND_SPAN is over, and no further: the clock could be set back by that much
+  -- unnoticed, which would prolong the quarantine.
   local elapsed = math.min(age, 2 * MAX_ROUND_SPAN)
   length = age + endsIn
   record = endsIn == '0' and id or string.format('%s told %.0f %.0f', id, micros - elapsed * 1000, elapsed + endsIn)
@@ -37,6 +40,8 @@ if id and record == expected then
   end
 end
 
-local left = math.min(ends - now, longest + HORIZON_SLACK) -- ends is too late if the clock was set back
+-- Report when the last lock ends that this master has granted or lost. If its clock was set back, the horizon lies too
+-- far ahead, but no lock can outlast the longest TTL.
+local left = math.min(ends - now, longest + HORIZON_SLACK)
 left = math.max(0, left, id and length - age or 0)
 return {record, age, left, longest, math.floor((clientMicros - micros) / 1000), redis.call('ZCARD', index)}

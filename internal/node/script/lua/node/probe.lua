@@ -3,10 +3,9 @@
 -- Replies  {s, µs, record, info}  its clock, the record that an acquire by this client would leave, and INFO. What the
 --                                 client lacks permission to read is ''
 
-local guard = {record = KEYS[1], detectedAt = KEYS[2]}
 local policy, clientMicros = ARGV[1], ARGV[2]
 
 local time = redis.call('TIME')
 local info = redis.pcall('INFO')
-local record = currentRecord(guard, policy, time[1] * 1000000 + time[2], clientMicros)
+local record = currentRecord(newGuard(1, policy, clientMicros, time[1] * 1000000 + time[2]))
 return {tonumber(time[1]), tonumber(time[2]), record, type(info) == 'string' and info or ''}

@@ -1,5 +1,6 @@
--- Shared holders settle their tokens concurrently, so the fence counter may already have passed one. It is still
--- available if the counter has skipped it.
+-- Readers and permits acquire concurrently, so by the time one raises the fence counter to its token, another may have
+-- moved the counter past it. Refusing the raise would make them outbid each other again and again. Their tokens need
+-- only be distinct, so a master accepts a number that the counter has skipped, and records those that it gave out:
 --
 -- issued  ZSET  number -> number: every number given out from the lowest member to the highest. It exists only while
 --               there are several holders, and covers the numbers of the last ISSUED_WINDOW ms
@@ -10,7 +11,7 @@ local function decimal(number) return string.format('%.0f', number) end
 local function advanceCounter(counter, number, counterTTL)
   local from, to = decimal(counter > 0 and counter or number), decimal(number) -- a lost counter has skipped nothing
   storeCounter(fence, to, counterTTL)
-  if countOthers() == 0 then
+  if countOthers() == 0 then -- nobody can ask for a skipped number
     return
   end
   if redis.call('ZSCORE', issued, from) then
@@ -37,6 +38,7 @@ local function takeSkipped(counter, number)
   if not redis.call('ZSCORE', issued, decimal(counter)) then -- an exclusive holder may have had a higher token since
     return false
   end
+  -- Only numbers between the lowest and the highest member are known to be skipped. ZADD returns 0 for a member.
   local below = redis.call('ZCOUNT', issued, '-inf', number)
   return below > 0 and below < redis.call('ZCARD', issued) and redis.call('ZADD', issued, number, number) == 1
 end

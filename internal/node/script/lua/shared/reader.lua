@@ -25,12 +25,14 @@ local function isGranted() return mine end
 
 local ticketMode = 'R'
 
--- checkWriterAhead returns the refusal if a writer's ticket comes first, otherwise nil. It resumes where the last
--- search stopped, so each reader's ticket is visited about once.
+-- checkWriterAhead returns the refusal if a writer's ticket comes first, otherwise nil. So that not every reader walks
+-- the whole queue, the field 'readers' records how far it has only readers, and the next search starts there.
 local function checkWriterAhead(waiter, settled)
   local searched = redis.call('HGET', waiters, 'readers')
   local from = 0
-  if searched then -- a writer of an earlier release can return without resetting the mark, and must not starve
+  if searched then
+    -- A writer that returns to its old position lowers that field, unless it is of an earlier release. Such a writer
+    -- must not starve, so the field is ignored if a writer is first in the queue.
     eachTicket(queue, waiters, now, function(_, mode)
       from = mode == 'W' and 0 or redis.call('ZCOUNT', queue, '-inf', '(' .. searched)
       return true
@@ -44,7 +46,7 @@ local function checkWriterAhead(waiter, settled)
     last, refusal = other, mode == 'W' and other ~= waiter and {CODE_AHEAD, heartbeat, 0} or nil
     return refusal or settled and other == waiter
   end, from)
-  if last and minHeartbeat == 0 then -- otherwise it may have passed over a writer
+  if last and minHeartbeat == 0 then -- otherwise the search may have skipped a writer that missed a heartbeat
     redis.call('HSET', waiters, 'readers', redis.call('ZSCORE', queue, last))
   end
   return refusal

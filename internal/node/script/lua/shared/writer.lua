@@ -14,7 +14,8 @@ local function isGranted() return mine end
 
 local ticketMode = 'W'
 
--- checkWaiterAhead returns the refusal if another ticket comes first, otherwise nil.
+-- checkWaiterAhead returns the refusal if another ticket comes first, otherwise nil. A ticket that is not settled is
+-- behind all others.
 local function checkWaiterAhead(waiter, settled)
   local refusal
   eachTicket(queue, waiters, now, function(other, _, _, heartbeat)
@@ -38,7 +39,7 @@ end
 
 local function checkRepair() return checkWriter() or checkReaders() end
 
-local function dropHold() return mine and redis.call('DEL', writer) == 1 end
+local function dropHold() redis.call('DEL', writer) end
 
 local function checkHeld()
   return not mine and (checkWriter() or {CODE_REFUSED, '', PTTL_MISSING, 0}) or nil

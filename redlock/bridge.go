@@ -4,14 +4,13 @@ import (
 	"context"
 	"time"
 
-	"github.com/redquorum/locks/internal/bridge/link"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/witness"
 )
 
-func init() { link.Internals = internals{} }
+func init() { witness.Internals = internals{} }
 
 // internals implements bridge.Internals.
 type internals struct{}
@@ -39,6 +38,8 @@ func (internals) WithCallHook(begin callHook) ClientOption {
 func (internals) WithRand(r drift.Rand) ClientOption {
 	return clientOption(func(c *clientConfig) { c.rand = r })
 }
+
+func (internals) IsHeld(err error) bool { return isHeld(err) }
 
 // NewOver returns a client over internal nodes.
 //

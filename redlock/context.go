@@ -134,11 +134,9 @@ func (ls *lockSpec) blockedBy(leases []*Lease, votes []node.Vote) bool {
 
 // refusedFor reports whether a majority of votes names l as the only holder.
 func refusedFor(l *Lease, votes []node.Vote) bool {
-	named := make([]bool, len(votes))
-	for i, v := range votes {
-		named[i] = v.Reason == node.Held && v.Holder == l.holder && !v.Shared
-	}
-	return quorum.HasMajority(named)
+	return quorum.Majority(votes, func(v node.Vote) bool {
+		return v.Reason == node.Held && v.Holder == l.claim.Holder() && !v.Shared
+	})
 }
 
 // excludes reports whether l must end before ls can be acquired.

@@ -35,15 +35,15 @@ func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
 	}
 	defer l.endOp()
 	// Only masters that have the lock can vote for the successor, and an extension repairs the others.
-	if res := l.claim.Extend(max(l.Validity(), time.Millisecond)).Wait(ctx); res.Refuted() {
-		return "", l.handleFailedRound(ctx, "detach", res)
+	if res := l.claim.StartExtension(max(l.Validity(), time.Millisecond)).Wait(ctx); res.Decision == quorum.Lost {
+		return "", l.resultError(ctx, "detach", res)
 	}
-	if l.Validity() == 0 || !l.end(nil, ErrDetached) {
-		return "", l.checkHeld("detach")
+	if err := l.checkHeld("detach"); err != nil {
+		return "", err
 	}
-	l.emit(func(a Acquisition, now time.Time) Event {
-		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Detached: true}
-	})
+	if ended, _ := l.end(ctx, ending{causes: []error{ErrDetached}, lock: leaveLock}); !ended {
+		return "", l.endedError("detach")
+	}
 	return formatHandle(l.claim.Detached(), l.spec.keys), nil
 }
 
@@ -62,27 +62,30 @@ func (l *Lease) checkDetachable() error {
 // resume makes one attempt to replace the holder of handle.
 func (ls *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, err error) {
 	c := ls.beginAcquire(ctx, "Resume")
-	c.replaces = new(quorum.Detached)
+	c.resumes = true
 	if err := ls.beginOp(ctx); err != nil {
 		c.end(nil, err)
 		return nil, err
 	}
 	defer ls.client.engine.EndOp()
 	defer func() { c.end(lease, err) }()
-	if *c.replaces, err = ls.parseHandle(handle); err != nil {
+	detached, err := ls.parseHandle(handle)
+	if err != nil {
 		return nil, err
 	}
-	lease, res, err := ls.attempt(ctx, &c, nil)
-	if lease != nil || err != nil {
-		return lease, err
+	req := ls.request()
+	req.Holder, req.Replaces = quorum.NewHolder(ls.client.config.label), &detached
+	claim, res := ls.client.engine.Acquire(ctx, req)
+	if claim != nil {
+		return c.grant(ctx, claim, res)
 	}
 	failure := &Error{Op: "resume", Name: ls.name, Votes: ls.nodeVotes(res.Votes)}
 	switch {
 	case ls.client.isClosed():
 		failure.causes = []error{ErrClosed}
-	case res.Interrupted && ctx.Err() != nil:
+	case ctx.Err() != nil:
 		failure.causes = causesOf(ctx)
-	case res.Unreachable():
+	case res.Outage():
 		failure.causes = []error{ErrNoQuorum}
 	default: // a majority either did not have the detached holder, or loses it in the rollback
 		failure.causes, failure.reason = []error{ErrLeaseLost}, "the lock has expired, or the handle was used"

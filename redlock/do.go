@@ -17,7 +17,7 @@ import (
 type Locker interface {
 	// Acquire blocks until it holds the lock, ctx is done, or a limit of the lock is reached.
 	Acquire(ctx context.Context) (*Lease, error)
-	// TryAcquire does not wait. The error matches ErrNotAcquired if the lock is taken.
+	// TryAcquire does not wait. The error matches ErrHeld if the lock is taken.
 	TryAcquire(ctx context.Context) (*Lease, error)
 }
 
@@ -62,9 +62,9 @@ func DoValue[T any](ctx context.Context, l Locker, fn func(ctx context.Context) 
 	return value, err
 }
 
-// TryDo is like [Do] but does not wait for the lock. It skips fn and returns false, nil only on evidence of a holder, a
-// minimum hold or a waiter ahead. Any other failure to acquire, such as [ErrNoQuorum] or [ErrUndecided], is returned as
-// an error. If ran is true, err is what Do would return.
+// TryDo is like [Do] but does not wait for the lock. It skips fn and returns false, nil in place of [ErrHeld]. Any other
+// failure to acquire, such as [ErrNoQuorum] or [ErrUndecided], is returned as an error. If ran is true, err is what Do
+// would return.
 func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (ran bool, err error) {
 	if err := validateArgs("do", l, fn == nil); err != nil {
 		return false, err
@@ -73,7 +73,7 @@ func TryDo(ctx context.Context, l Locker, fn func(ctx context.Context) error) (r
 	switch {
 	case err == nil:
 		return runUnderLease(ctx, lease, fn)
-	case isTaken(err) && !isAny(err, ErrClosed, context.Canceled, context.DeadlineExceeded):
+	case isHeld(err) && !isAny(err, ErrClosed, context.Canceled, context.DeadlineExceeded):
 		return false, nil
 	default:
 		return false, err
@@ -205,25 +205,10 @@ func combineErrors(returned, released error) error {
 	case errors.Is(returned, ErrLeaseLost): // the function knows of the loss
 		return returned
 	default:
-		return &lostError{released, returned}
+		// The loss has canceled the function. Callers that ignore cancellation must still see the loss.
+		return fmt.Errorf("%w; the function returned: %w", released, maskedError{returned, context.Canceled})
 	}
 }
-
-// lostError combines the loss of a lease with the function's error. It matches both, but hides the cancellation that
-// the loss caused, so that callers that ignore cancellation still see the loss.
-type lostError struct{ loss, returned error }
-
-func (e *lostError) Error() string {
-	return fmt.Sprintf("%v; the function returned: %v", e.loss, e.returned)
-}
-
-func (e *lostError) Unwrap() error { return e.loss }
-
-func (e *lostError) Is(target error) bool {
-	return target != context.Canceled && errors.Is(e.returned, target)
-}
-
-func (e *lostError) As(target any) bool { return errors.As(e.returned, target) }
 
 // beginWork records that a function runs under the lease until returned is called, and starts renewal unless the
 // options decide otherwise. stop is called when the lease ends. After an error the function must not run.

@@ -15,9 +15,13 @@ import (
 
 // Error classes, for use with [errors.Is]. An error may match several of them, and a context's error as well.
 var (
-	// ErrNotAcquired means that a quorum voted, but did not grant the lock. It indicates contention, not an outage.
-	// Unless the error also matches [ErrUndecided], the lock has a holder, a minimum hold, or a waiter ahead.
+	// ErrNotAcquired means that a quorum voted, but did not grant the lock. It indicates contention, not an outage. The
+	// error also matches either [ErrHeld] or [ErrUndecided].
 	ErrNotAcquired = errors.New("not acquired")
+
+	// ErrHeld means that the masters gave evidence of a holder, a minimum hold, or a caller that comes first. Use it to
+	// decide whether work can be left to another process. The error also matches [ErrNotAcquired].
+	ErrHeld = fmt.Errorf("%w: the lock is taken", ErrNotAcquired)
 
 	// ErrUndecided means that the lock was not granted although it may be free: the vote stayed split, or the masters
 	// were too slow for the TTL. Do not assume that another process does the work. The error also matches
@@ -48,7 +52,7 @@ var (
 
 	// ErrWouldDeadlock means that the caller requests a lock that conflicts with one it holds: the same mutex, a group
 	// that contains it, the write side of a lock it reads, or another permit of a semaphore whose permits it holds in
-	// full. The leases in the context reveal this, even across clients. The error also matches [ErrNotAcquired].
+	// full. The leases in the context reveal this, even across clients. The error also matches [ErrHeld].
 	//
 	// The call fails at once if the function under the lease makes it, or another goroutine whose context has the
 	// function's cancellation and deadline. Any other goroutine waits, such as one that uses [context.WithoutCancel],
@@ -235,34 +239,29 @@ func refusalReason(v node.Vote) string {
 	}
 }
 
-// errorClass returns ErrNoQuorum, ErrUndecided or ErrNotAcquired for an acquire that was lost.
-func errorClass(res quorum.Result) error {
-	switch {
-	case res.Unreachable():
-		return ErrNoQuorum
-	case res.Late, res.Split():
-		return ErrUndecided
-	default:
-		return ErrNotAcquired
-	}
-}
-
-// isTaken reports whether err is evidence of a holder, a minimum hold or a waiter ahead. A guard's error may be
-// about another lock.
-func isTaken(err error) bool {
+// isHeld is errors.Is(err, ErrHeld) for the error of any Locker. One that is not from this package may report a holder
+// with ErrNotAcquired alone.
+func isHeld(err error) bool {
 	return errors.Is(err, ErrNotAcquired) && !isAny(err, ErrUndecided, ErrNotFenced)
 }
 
-// isPermanent reports whether permanent errors rule out a quorum, so that retrying cannot help.
-func isPermanent(res quorum.Result) bool {
-	count := 0
-	for _, v := range res.Votes {
-		if v.Permanent {
-			count++
-		}
+// unrelated returns an error from elsewhere, such as a guard or the cause of a context, for use as a cause. If that
+// matches ErrHeld, it is about another lock.
+func unrelated(err error) error {
+	if errors.Is(err, ErrHeld) {
+		return maskedError{err, ErrHeld}
 	}
-	return count > 0 && count > len(res.Votes)-quorum.Size(len(res.Votes))
+	return err
 }
+
+// maskedError matches all that err does, except for one target.
+type maskedError struct{ err, except error }
+
+func (e maskedError) Error() string { return e.err.Error() }
+
+func (e maskedError) Is(target error) bool { return target != e.except && errors.Is(e.err, target) }
+
+func (e maskedError) As(target any) bool { return errors.As(e.err, target) }
 
 // timedOut reports whether the deadline of ctx has ended it.
 func timedOut(ctx context.Context) bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) }
@@ -273,9 +272,9 @@ func causesOf(ctx context.Context) []error {
 	case err == nil:
 		return nil
 	case errors.Is(cause, err):
-		return []error{cause}
+		return []error{unrelated(cause)}
 	default:
-		return []error{err, cause}
+		return []error{err, unrelated(cause)}
 	}
 }
 

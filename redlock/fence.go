@@ -23,9 +23,9 @@ func WithFence(g fencing.Guard) Option {
 	return lockOption(func(c *lockConfig) { c.fence = g })
 }
 
-// fenceClaim registers the claim's token with the guard, if any, and deducts the time taken from res.Remaining. On
-// error, or if the guard panics, it has rolled the claim back.
-func (ls *lockSpec) fenceClaim(ctx, waitCtx context.Context, claim *quorum.Claim, res *quorum.Result) (err error) {
+// fenceClaim registers the claim's token with the guard, if any. On error, or if the guard panics, it has rolled the
+// claim back.
+func (ls *lockSpec) fenceClaim(ctx, waitCtx context.Context, claim *quorum.Claim, res quorum.Result) (err error) {
 	if ls.config.fence == nil {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (ls *lockSpec) fenceClaim(ctx, waitCtx context.Context, claim *quorum.Claim
 		causes := slices.DeleteFunc(causesOf(ctx), func(cause error) bool { return errors.Is(err, cause) })
 		return ls.acquireError(nil, append([]error{ErrNotFenced, &fenceError{err, ls}}, causes...)...)
 	}
-	if res.Remaining = res.Validity - ls.client.clock.Since(res.Start); res.Remaining <= 0 {
+	if ls.client.clock.Since(res.Start) >= res.Validity {
 		return ls.acquireError(nil, ErrNotFenced, &fenceError{context.DeadlineExceeded, ls})
 	}
 	fenced = true
@@ -85,7 +85,7 @@ type fenceError struct {
 
 func (e *fenceError) Error() string { return e.err.Error() }
 
-func (e *fenceError) Unwrap() error { return e.err }
+func (e *fenceError) Unwrap() error { return unrelated(e.err) }
 
 func (e *fenceError) logRetry() {
 	e.spec.client.config.logs.Log(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",

@@ -5,16 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/quorum"
 )
-
-// bootstrapRounds is how many rounds Health allows for ending the quarantine of new masters.
-const bootstrapRounds = 4
 
 // NodeHealth is the state of one master, as reported by [Client.Health]. ID and the fields after it are zero without
 // the ACL permission for INFO.
@@ -59,40 +55,12 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	if !guard.Enabled() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
 		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL)
 	}
-	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: c.clock.Now().Wall.UnixMicro()}
-	first, _ := c.engine.Broadcast(ctx, op, c.config.timeout()) // connect first, to keep that out of Latency
-	for _, v := range first {
-		switch {
-		case v.Server == nil || guard != c.config.guard:
-		case v.Server.Record.Votes():
-			guard.ObserveVote(v) // so that a later loss of all data is not mistaken for a first deployment
-		case v.Server.Record.Unresolved():
-			c.engine.ResolveQuarantine() // as the next acquire would do
-		}
-	}
-	switch {
-	case guard != c.config.guard:
-	case allNew(first):
-		c.engine.AwaitQuarantine(ctx, bootstrapRounds*c.config.timeout())
-	case slices.ContainsFunc(first, isOverdue):
-		c.engine.AwaitQuarantine(ctx, c.config.timeout())
-	}
-	began := time.Now()
-	votes, took := c.engine.Broadcast(ctx, op, c.config.timeout())
-	all, voting := make([]NodeHealth, len(votes)), make([]bool, len(votes))
-	fresh := guard != c.config.guard && allNew(votes)
-	for i, v := range votes {
-		all[i] = healthOf(v, began, took[i])
-		if guard == c.config.guard && isOverdue(v) {
-			all[i].Silent = time.Second // an estimate: it votes once the long locks are copied
-		}
-		if fresh { // the first client with the guard lets all of them vote
-			all[i].Silent = 0
-		}
+	var all []NodeHealth
+	for i, report := range c.engine.Probe(ctx, guard) {
+		all = append(all, healthOf(report))
 		all[i].describe(c.engine.Nodes()[i])
-		voting[i] = all[i].Votes()
 	}
-	if quorum.HasMajority(voting) {
+	if quorum.Majority(all, func(h NodeHealth) bool { return h.Votes() }) {
 		return all, nil
 	}
 	err := &Error{Op: "health", causes: append(causesOf(ctx), ErrNoQuorum)}
@@ -128,31 +96,15 @@ func (h *NodeHealth) vote() NodeVote {
 	return v
 }
 
-// allNew reports whether all masters are new, as in a first deployment.
-func allNew(votes []node.Vote) bool {
-	return !slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Server == nil || !v.Server.Record.IsNew() })
-}
-
-// isOverdue reports whether a master has waited out WithMaxTTL, but its quarantine is still unresolved.
-func isOverdue(v node.Vote) bool {
-	if v.Server == nil || !v.Server.Record.Unresolved() {
-		return false
+func healthOf(r quorum.Report) NodeHealth {
+	if r.Server == nil {
+		return NodeHealth{Err: r.Err}
 	}
-	since, length := v.Server.Record.Quarantine()
-	return v.Server.Time.Sub(since) >= length
-}
-
-// healthOf converts the reply to a probe that was sent at began.
-func healthOf(v node.Vote, began time.Time, took time.Duration) NodeHealth {
-	if v.Server == nil {
-		return NodeHealth{Err: v.Err}
-	}
-	info := v.Server.Info
-	since, length := v.Server.Record.Quarantine()
+	info := r.Server.Info
 	return NodeHealth{
-		Latency:    took,
-		Skew:       v.Server.Time.Sub(began.Add(took / 2)),
-		Silent:     max(0, min(length, length-v.Server.Time.Sub(since))),
+		Latency:    r.Latency,
+		Skew:       r.Skew,
+		Silent:     r.Quarantine,
 		ID:         info["run_id"],
 		Role:       info["role"],
 		Mode:       cmp.Or(info["server_mode"], info["redis_mode"]), // Valkey has the first, Redis the second

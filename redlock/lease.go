@@ -27,7 +27,6 @@ type Lease struct {
 	id           int64 // of its acquisition
 	spec         *lockSpec
 	client       *Client
-	holder       string // as the masters know it, with its label
 	claim        *quorum.Claim
 	acquireStart drift.Instant // when the successful attempt began
 	acquireTook  time.Duration // how long that attempt took
@@ -50,16 +49,16 @@ type Lease struct {
 	entry deadline.Entry[*Lease] // owned by the scheduler
 }
 
-func newLease(c *acquireCall, holder string, claim *quorum.Claim, res quorum.Result) *Lease {
+func newLease(c *acquireCall, claim *quorum.Claim, res quorum.Result) *Lease {
 	ls := c.spec
 	l := &Lease{
 		id:           c.id,
 		spec:         ls,
 		client:       ls.client,
-		holder:       holder,
+		position:     c.position,
 		claim:        claim,
 		acquireStart: res.Start,
-		acquireTook:  res.Validity - res.Remaining,
+		acquireTook:  ls.client.clock.Since(res.Start),
 		opSem:        make(chan struct{}, 1),
 		start:        res.Start,
 		span:         res.Validity,
@@ -82,7 +81,7 @@ func (l *Lease) Names() []string { return slices.Clone(l.orNone().spec.names) }
 
 // Holder returns the UUID that identifies this lease to the masters. It is enough to release the lock, so keep it out
 // of logs. It differs from [Holder.ID], the identifier derived from it that [Mutex.Inspect] reports.
-func (l *Lease) Holder() string { return node.IDOf(l.orNone().holder) }
+func (l *Lease) Holder() string { return node.IDOf(l.orNone().claim.Holder()) }
 
 // Position returns the 1-based queue position at which Acquire began to wait, or 0 if it did not wait. Unless the lock
 // is fair, each client queues its callers locally, and only the first of them joins the shared wait queue.
@@ -191,14 +190,7 @@ func (l *Lease) Verify(ctx context.Context) (err error) {
 		return err
 	}
 	defer l.endOp()
-	res := l.claim.Verify(ctx)
-	if l.client.engine.Reconnect(res) {
-		res = l.claim.Verify(ctx)
-	}
-	if res.Won() {
-		return l.checkHeld("verify")
-	}
-	return l.handleFailedRound(ctx, "verify", res)
+	return l.resultError(ctx, "verify", l.claim.Verify(ctx))
 }
 
 // beginOp acquires opSem and admits an operation. On success the caller must call endOp.
@@ -263,7 +255,7 @@ func (l *Lease) onDue() {
 	if l.remaining() <= 0 {
 		votes, causes := l.expiryCauses()
 		l.mu.Unlock()
-		l.markLost(votes, causes...)
+		l.lose(votes, causes...)
 		return
 	}
 	due := l.renewal.auto && !l.renewal.queued && l.client.clock.Since(l.renewal.began) >= l.renewal.next()

@@ -61,35 +61,23 @@ func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, 
 	if err := l.beginOp(ctx, "extend"); err != nil {
 		return false, err
 	}
-	x := l.sendExtension(ttl)
-	res := x.Wait(ctx)
-	if l.client.engine.Reconnect(res) && l.Validity() > 0 {
-		x = l.sendExtension(ttl)
-		res = x.Wait(ctx)
-	}
-	return l.finishExtension(ctx, x, res)
-}
-
-// sendExtension starts an extension round. The caller holds opSem.
-func (l *Lease) sendExtension(ttl time.Duration) *quorum.Extension {
+	began := time.Now()
 	l.shortenDeadline(ttl)
-	return l.claim.Extend(ttl)
+	res := l.claim.Extend(ctx, ttl)
+	return res.Decision == quorum.NoQuorum || res.Decision == quorum.Late, l.finishExtension(ctx, began, res)
 }
 
 // finishExtension applies and emits the result of an extension, and releases opSem.
-func (l *Lease) finishExtension(ctx context.Context, x *quorum.Extension, res quorum.Result) (retry bool, err error) {
+func (l *Lease) finishExtension(ctx context.Context, began time.Time, res quorum.Result) (err error) {
 	defer l.endOp()
-	defer func() { l.emitExtension(x, res, err) }()
-	l.recordExtension(res)
-	if res.Won() {
-		l.applyExtension(res)
-		return false, l.checkHeld("extend")
-	}
-	return !res.Interrupted && !res.Refuted() && !isPermanent(res), l.handleFailedRound(ctx, "extend", res)
+	l.applyExtension(res)
+	err = l.resultError(ctx, "extend", res)
+	l.emitExtension(began, res, err)
+	return err
 }
 
 // emitExtension emits an ExtendEvent and, if due, a RiskEvent. An ended lease emits neither.
-func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error) {
+func (l *Lease) emitExtension(began time.Time, res quorum.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.endErr != nil {
@@ -98,7 +86,7 @@ func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error)
 	left := max(0, l.remaining())
 	l.emit(func(a Acquisition, now time.Time) Event {
 		return ExtendEvent{
-			Acquisition: a, Time: now, Took: now.Sub(x.Began()), Left: left,
+			Acquisition: a, Time: now, Took: now.Sub(began), Left: left,
 			Votes: l.spec.eventVotes(res), Err: err,
 		}
 	})
@@ -110,19 +98,6 @@ func (l *Lease) emitExtension(x *quorum.Extension, res quorum.Result, err error)
 		l.emit(func(a Acquisition, now time.Time) Event {
 			return RiskEvent{Acquisition: a, Time: now, Left: left, Err: err}
 		})
-	}
-}
-
-// recordExtension counts consecutive extensions without a quorum, to explain a later loss.
-func (l *Lease) recordExtension(res quorum.Result) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case res.Won():
-		l.renewal.failures, l.renewal.lastVotes = 0, nil
-	case !res.Interrupted && !res.Refuted():
-		l.renewal.failures++
-		l.renewal.lastVotes = res.Votes
 	}
 }
 
@@ -145,12 +120,19 @@ func (l *Lease) setDeadline(start drift.Instant, span time.Duration) {
 	l.reschedule()
 }
 
-// applyExtension adopts the deadline of a successful extension. It never revives an expired lease.
+// applyExtension adopts the deadline of a successful extension, and counts a failed one to explain a later loss.
 func (l *Lease) applyExtension(res quorum.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.endErr == nil && l.remaining() > 0 {
-		l.setDeadline(res.Start, res.Validity)
+	switch res.Decision {
+	case quorum.Won:
+		l.renewal.failures, l.renewal.lastVotes = 0, nil
+		if l.endErr == nil && l.remaining() > 0 { // an expired lease is never revived
+			l.setDeadline(res.Start, res.Validity)
+		}
+	case quorum.Interrupted, quorum.Lost:
+	default:
+		l.renewal.failures, l.renewal.lastVotes = l.renewal.failures+1, res.Votes
 	}
 }
 
@@ -285,7 +267,8 @@ func (l *Lease) trySendRenewal() *quorum.Extension {
 	if l.admitOp("extend") != nil {
 		return nil
 	}
-	return l.sendExtension(l.spec.config.ttl)
+	l.shortenDeadline(l.spec.config.ttl)
+	return l.claim.StartExtension(l.spec.config.ttl)
 }
 
 // tryFinish reports whether the renewal is decided, and if so schedules the next, sooner after a failure. Only the
@@ -297,8 +280,7 @@ func (a renewalAttempt) tryFinish(now time.Time) bool {
 			return false
 		}
 		ctx := context.Background()
-		_, err := l.finishExtension(ctx, a.extension, a.extension.Wait(ctx))
-		a.failed = err != nil
+		a.failed = l.finishExtension(ctx, a.at, a.extension.Wait(ctx)) != nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -126,20 +126,12 @@ func (c *Client) flushEvents() {
 
 // releaseAtShutdown releases the lock, waiting for replies until ctx is done. An earlier loss is not an error.
 func (l *Lease) releaseAtShutdown(ctx context.Context) error {
-	if err := l.beginOp(ctx, "release"); err != nil {
-		if !l.endAndReleaseAsync(nil, ErrClosed) {
-			return nil
-		}
-		l.emit(func(a Acquisition, now time.Time) Event {
-			return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
-		})
-		return err
+	how := ending{causes: []error{ErrClosed}, lock: releaseLater}
+	if how.err = l.beginOp(ctx, "release"); how.err == nil {
+		defer l.endOp()
+		how.lock = releaseNow
 	}
-	defer l.endOp()
-	if !l.end(nil, ErrClosed) {
-		return nil
-	}
-	if err := l.releaseClaim(ctx); !errors.Is(err, ErrLeaseLost) {
+	if _, err := l.end(ctx, how); !errors.Is(err, ErrLeaseLost) {
 		return err
 	}
 	return nil
@@ -176,14 +168,10 @@ func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
 	default:
 	}
 	err := &Error{Op: "release", Name: l.spec.name, causes: causesOf(ctx)}
-	if !l.end(nil, ErrClosed) {
-		err.reason = "the lease has ended, but its function or its release has not returned"
-		return err
-	}
 	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.LongestTTL())
-	l.emit(func(a Acquisition, now time.Time) Event {
-		return ReleaseEvent{Acquisition: a, Time: now, Held: l.heldAt(now), Err: err}
-	})
+	if ended, _ := l.end(ctx, ending{causes: []error{ErrClosed}, lock: leaveLock, err: err}); !ended {
+		err.reason = "the lease has ended, but its function or its release has not returned"
+	}
 	return err
 }
 

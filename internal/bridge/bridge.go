@@ -4,7 +4,6 @@ package bridge
 import (
 	"context"
 
-	"github.com/redquorum/locks/internal/bridge/link"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
@@ -13,9 +12,9 @@ import (
 )
 
 // Redlock is the implementation in package redlock.
-var Redlock, _ = link.Internals.(Internals)
+var Redlock, _ = witness.Internals.(Internals)
 
-// Internals are the constructors and options whose parameters have internal types.
+// Internals are the parts of package redlock that users cannot or need not call.
 type Internals interface {
 	// New returns a client that serves and closes nodes.
 	New(nodes []node.Node, clock drift.Clock, opts ...redlock.ClientOption) (*redlock.Client, error)
@@ -25,4 +24,6 @@ type Internals interface {
 	WithCallHook(begin func(context.Context, witness.Call) func(*redlock.Lease, error)) redlock.ClientOption
 	// WithRand replaces the source of jitter, so that a simulation is reproducible.
 	WithRand(r drift.Rand) redlock.ClientOption
+	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.
+	IsHeld(err error) bool
 }

@@ -54,7 +54,7 @@ func TestAcquire_FailsOnceCauseIsCertain(t *testing.T) {
 			}
 			time.Sleep(2 * nodeTimeout)
 			synctest.Wait()
-			if !a.done || a.res.Won() || a.claim != nil || a.after != tt.after || a.res.Unreachable() != tt.unreachable {
+			if !a.done || a.res.Won() || a.claim != nil || a.after != tt.after || a.res.Outage() != tt.unreachable {
 				t.Errorf("%s: %+v", tt.name, a)
 			}
 			replyAndDrain(ps, e)
@@ -75,7 +75,7 @@ func TestAcquire_FailsWithoutValidity(t *testing.T) {
 		req := request(t, "a")
 		req.TTL, req.Timeout = 500*time.Millisecond, time.Second
 		claim, res := e.Acquire(t.Context(), req)
-		if claim != nil || !res.Late || res.Won() {
+		if claim != nil || res.Decision != quorum.Late {
 			t.Fatalf("%v %+v", claim, res)
 		}
 		time.Sleep(time.Second)

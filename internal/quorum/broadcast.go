@@ -11,14 +11,13 @@ import (
 // Broadcast sends op to every node and waits until all have replied, the round times out, or ctx is done. It returns
 // the votes and latencies by node; a missing reply is an unknown vote. A broadcast that finds no quorum on stale
 // connections is retried once.
-func (e *Engine) Broadcast(ctx context.Context, op *node.Op, timeout time.Duration) ([]node.Vote, []time.Duration) {
-	same := func(int) *node.Op { return op }
-	res, took := e.broadcastOnce(ctx, timeout, same)
-	if e.Reconnect(res) {
-		if again, tookAgain := e.broadcastOnce(ctx, timeout, same); !again.Interrupted {
-			res, took = again, tookAgain
-		}
-	}
+func (e *Engine) Broadcast(
+	ctx context.Context, op *node.Op, timeout time.Duration,
+) (votes []node.Vote, took []time.Duration) {
+	res := e.retryIfStale(func() (res Result) {
+		res, took = e.broadcastOnce(ctx, timeout, func(int) *node.Op { return op })
+		return res
+	})
 	return res.Votes, took
 }
 

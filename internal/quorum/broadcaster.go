@@ -29,13 +29,7 @@ func (b *Broadcaster) Broadcast(ctx context.Context, ops []*node.Op) [][]node.Vo
 	all := make([][]node.Vote, len(ops))
 	var wg sync.WaitGroup
 	for i, op := range ops {
-		wg.Go(func() {
-			res := b.runRound(ctx, op)
-			if b.engine.Reconnect(res) {
-				res = b.runRound(ctx, op)
-			}
-			all[i] = res.Votes
-		})
+		wg.Go(func() { all[i] = b.engine.retryIfStale(func() Result { return b.runRound(ctx, op) }).Votes })
 	}
 	wg.Wait()
 	for _, votes := range all {

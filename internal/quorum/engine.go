@@ -37,9 +37,9 @@ type Engine struct {
 	inflight int // operations and unacknowledged releases, plus one until Drain
 	closed   bool
 	drained  chan struct{} // closed when closed is set
-	resolved chan struct{} // closed when ResolveQuarantine finishes; nil unless it is running
+	resolved chan struct{} // closed when resolveQuarantine finishes; nil unless it is running
 
-	resolveAgain bool // guarded by mu: ResolveQuarantine was called during the current run
+	resolveAgain bool // guarded by mu: resolveQuarantine was called during the current run
 
 	acquiresCanceled chan struct{} // closed by CancelAcquires
 	draining         chan struct{} // closed by Drain to unblock the callers waiting at the other limiters
@@ -97,7 +97,7 @@ func (e *Engine) observeReply(c *node.Call) node.Vote {
 		e.onReply(c.Node, c.Op.Kind, v)
 	}
 	if v.Unresolved {
-		e.ResolveQuarantine()
+		e.resolveQuarantine()
 	}
 	return v
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/redquorum/locks/internal/quorum"
 )
 
 func TestExtend_RepairsOnlyWithQuorum(t *testing.T) {
@@ -17,15 +19,15 @@ func TestExtend_RepairsOnlyWithQuorum(t *testing.T) {
 			t.Fatalf("%+v", res)
 		}
 		ms[0].Wipe()
-		if res := claim.Extend(10 * time.Second).Wait(t.Context()); !res.Won() {
+		if res := claim.Extend(t.Context(), 10*time.Second); !res.Won() {
 			t.Fatalf("%+v", res)
 		}
-		if res := claim.Extend(10 * time.Second).Wait(t.Context()); !res.Won() || !slices.Contains(ms[0].Keys(), "lock:x") {
+		if res := claim.Extend(t.Context(), 10*time.Second); !res.Won() || !slices.Contains(ms[0].Keys(), "lock:x") {
 			t.Errorf("a quorum confirmed, and node 0 has %q", ms[0].Keys())
 		}
 		ms[0].Wipe()
 		ms[1].Wipe()
-		if res := claim.Extend(10 * time.Second).Wait(t.Context()); res.Won() || !res.Refuted() {
+		if res := claim.Extend(t.Context(), 10*time.Second); res.Decision != quorum.Lost {
 			t.Errorf("a majority has lost it: %+v", res)
 		}
 		if strings.Contains(fmt.Sprint(ms[0].Keys(), ms[1].Keys()), "lock:x ") || len(ms[0].Keys())+len(ms[1].Keys()) > 0 {

@@ -46,7 +46,5 @@ func (l limiter) leave() { <-l.slots }
 func (e *Engine) notAdmitted() Result {
 	r := e.newRound()
 	r.forceDecision(errors.New("not asked, as too many operations were under way: lock less at a time, or wait longer"))
-	res := r.result()
-	res.Interrupted = true
-	return res
+	return r.result(true)
 }

@@ -16,28 +16,27 @@ const (
 )
 
 // SetRestartGuard makes acquires use g, which quarantines nodes that may have lost locks. timeout applies to each round
-// of [Engine.ResolveQuarantine]. SetRestartGuard must be called before the first operation.
+// that probes the nodes or resolves a quarantine. SetRestartGuard must be called before the first operation.
 func (e *Engine) SetRestartGuard(g *node.RestartGuard, timeout time.Duration) {
 	e.guard, e.checkTimeout = g, timeout
-	g.OnUnresolved = func() { e.ResolveQuarantine() }
+	g.OnUnresolved = func() { e.resolveQuarantine() }
 }
 
-// AwaitQuarantine calls [Engine.ResolveQuarantine] and waits up to timeout for it. It returns false if ctx is done.
-func (e *Engine) AwaitQuarantine(ctx context.Context, timeout time.Duration) bool {
+// awaitQuarantine calls resolveQuarantine and waits up to timeout for it.
+func (e *Engine) awaitQuarantine(ctx context.Context, timeout time.Duration) {
 	timer := e.getTimer(timeout)
 	defer e.putTimer(timer)
 	select {
-	case <-e.ResolveQuarantine():
+	case <-e.resolveQuarantine():
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return ctx.Err() == nil
 }
 
-// ResolveQuarantine determines in the background when each quarantine ends, and stores that on the quarantined node.
+// resolveQuarantine determines in the background when each quarantine ends, and stores that on the quarantined node.
 // The channel is closed once no reachable node is unresolved. Concurrent calls share one run, and cause one more,
 // as that run may have checked their node too early. A closed engine starts none, and may return nil.
-func (e *Engine) ResolveQuarantine() <-chan struct{} {
+func (e *Engine) resolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.resolveAgain = e.resolved != nil
@@ -46,16 +45,16 @@ func (e *Engine) ResolveQuarantine() <-chan struct{} {
 		e.inflight++
 		go func() {
 			defer e.EndOp()
-			e.resolveQuarantines()
+			e.checkUntilResolved()
 			if again := e.endResolution(); again {
-				e.ResolveQuarantine()
+				e.resolveQuarantine()
 			}
 		}()
 	}
 	return e.resolved
 }
 
-// endResolution ends a run of ResolveQuarantine, and reports whether another is due.
+// endResolution ends a run of resolveQuarantine, and reports whether another is due.
 func (e *Engine) endResolution() (again bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -64,12 +63,12 @@ func (e *Engine) endResolution() (again bool) {
 	return e.resolveAgain && !isClosed(e.draining)
 }
 
-// resolveQuarantines runs Check rounds, each carrying the resolutions derived from the previous one, until none is
+// checkUntilResolved runs Check rounds, each carrying the resolutions derived from the previous one, until none is
 // unresolved. Resolutions that a majority missed are resent, because new nodes can only be recognized as new together.
 //
 // The age of a quarantine is unknown if a client whose clock is ahead detected it. Such a quarantine is restarted, but
 // only after about a second, which gives that client time to resolve it on all nodes.
-func (e *Engine) resolveQuarantines() {
+func (e *Engine) checkUntilResolved() {
 	resolutions := make([]node.Op, len(e.nodes))
 	var states restartStates
 	for delay, incomplete := minCheckInterval, 0; ; {

@@ -40,10 +40,9 @@ func TestQuarantine_ResolvesDespiteCancel(t *testing.T) {
 		}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
 		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), nodeTimeout)
-		if _, res := e.Acquire(ctx, request(t, "a")); !res.QuarantineEndsSoon() {
+		if _, res := e.Acquire(ctx, request(t, "a")); res.Decision != quorum.Interrupted {
 			t.Fatalf("new masters have voted: %+v", res)
 		}
-		e.AwaitQuarantine(ctx, nodeTimeout)
 		time.Sleep(nodeTimeout)
 		if _, res := e.Acquire(t.Context(), request(t, "b")); !res.Won() {
 			t.Errorf("the next caller: %+v", res.Votes)

@@ -95,15 +95,15 @@ func collect(nodes []node.Node, op *node.Op) bool {
 	}
 	timer := time.NewTimer(time.Minute)
 	defer timer.Stop()
-	tally := NewTally(len(nodes))
-	for tally.Outcome() == Pending {
+	tally := tally{n: len(nodes)}
+	for tally.outcome() == pending {
 		select {
 		case v := <-votes:
-			tally.Add(v)
+			tally.add(v)
 		case <-timer.C:
 			return false
 		}
 	}
 	close(decided)
-	return tally.Outcome() == Won
+	return tally.outcome() == won
 }

@@ -1,11 +1,10 @@
-package quorum_test
+package quorum
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/quorum"
 )
 
 // absent marks a node that has nothing to release and is not contacted.
@@ -14,7 +13,7 @@ const absent = node.Verdict(9)
 // referenceTally decides a round by enumerating all votes that can still arrive.
 type referenceTally struct{ votes []node.Verdict } // of the nodes that have voted
 
-func count(votes []node.Verdict, v node.Verdict) (n int) {
+func occurrences(votes []node.Verdict, v node.Verdict) (n int) {
 	for _, vote := range votes {
 		if vote == v {
 			n++
@@ -23,28 +22,28 @@ func count(votes []node.Verdict, v node.Verdict) (n int) {
 	return n
 }
 
-type decision struct {
-	outcome              quorum.Outcome
+type future struct {
+	outcome              outcome
 	unreachable, refuted bool
 }
 
-func final(votes []node.Verdict) decision {
+func final(votes []node.Verdict) future {
 	minority := len(votes) - (len(votes)/2 + 1)
-	j := decision{outcome: quorum.Lost}
-	j.unreachable = count(votes, node.Unknown) > minority
-	j.refuted = count(votes, node.Refused)+count(votes, absent) > minority
-	if count(votes, node.Granted)+count(votes, absent) > len(votes)/2 && !j.refuted {
-		j.outcome = quorum.Won
+	j := future{outcome: lost}
+	j.unreachable = occurrences(votes, node.Unknown) > minority
+	j.refuted = occurrences(votes, node.Refused)+occurrences(votes, absent) > minority
+	if occurrences(votes, node.Granted)+occurrences(votes, absent) > len(votes)/2 && !j.refuted {
+		j.outcome = won
 	}
 	return j
 }
 
 // futures returns all results that the round can still have.
-func (w referenceTally) futures(n int) map[decision]bool {
+func (w referenceTally) futures(n int) map[future]bool {
 	if len(w.votes) == n {
-		return map[decision]bool{final(w.votes): true}
+		return map[future]bool{final(w.votes): true}
 	}
-	all := map[decision]bool{}
+	all := map[future]bool{}
 	for _, v := range []node.Verdict{node.Unknown, node.Granted, node.Refused} {
 		for j := range (referenceTally{append(slices.Clip(w.votes), v)}).futures(n) {
 			all[j] = true
@@ -55,38 +54,38 @@ func (w referenceTally) futures(n int) map[decision]bool {
 
 func compare(t *testing.T, n int, votes []node.Verdict) {
 	t.Helper()
-	tally := quorum.NewTally(n)
+	tally := tally{n: n}
 	for _, v := range votes {
 		if v == absent {
-			tally.AddAbsent()
+			tally.addAbsent()
 		} else {
-			tally.Add(v)
+			tally.add(v)
 		}
 	}
 	futures := referenceTally{votes}.futures(n)
-	outcomes, unreachable, refuted := map[quorum.Outcome]bool{}, map[bool]bool{}, map[bool]bool{}
+	outcomes, unreachable, refuted := map[outcome]bool{}, map[bool]bool{}, map[bool]bool{}
 	for j := range futures {
 		outcomes[j.outcome], unreachable[j.unreachable], refuted[j.refuted] = true, true, true
 	}
-	want := quorum.Pending
+	want := pending
 	if len(outcomes) == 1 {
 		for want = range outcomes {
 			continue
 		}
 	}
-	if got := tally.Outcome(); got != want {
+	if got := tally.outcome(); got != want {
 		t.Errorf("n=%d %v: outcome %v, want %v", n, votes, got, want)
 	}
-	if got, sure := tally.Unreachable(), !unreachable[false]; got != sure {
+	if got, sure := tally.unreachable(), !unreachable[false]; got != sure {
 		t.Errorf("n=%d %v: unreachable %v, want %v", n, votes, got, sure)
 	}
-	if got, sure := tally.Refuted(), !refuted[false]; got != sure {
+	if got, sure := tally.refuted(), !refuted[false]; got != sure {
 		t.Errorf("n=%d %v: refuted %v, want %v", n, votes, got, sure)
 	}
 	// Settled: a win, a proof, or nothing that further votes could decide.
-	decided := want == quorum.Won || !unreachable[false] || !refuted[false] ||
-		want == quorum.Lost && len(unreachable) == 1 && len(refuted) == 1
-	if got := tally.Settled(); got != decided {
+	decided := want == won || !unreachable[false] || !refuted[false] ||
+		want == lost && len(unreachable) == 1 && len(refuted) == 1
+	if got := tally.settled(); got != decided {
 		t.Errorf("n=%d %v: settled %v, want %v", n, votes, got, decided)
 	}
 }
@@ -110,7 +109,7 @@ func TestTally_MatchesReference(t *testing.T) {
 // Otherwise two holders could have the same lock.
 func TestSize_QuorumsIntersect(t *testing.T) {
 	for n := 1; n <= 100; n++ {
-		if q := quorum.Size(n); 2*q <= n || 2*(q-1) > n {
+		if q := Size(n); 2*q <= n || 2*(q-1) > n {
 			t.Errorf("the quorum of %d nodes is %d", n, q)
 		}
 	}

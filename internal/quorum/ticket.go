@@ -22,6 +22,16 @@ func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 	return res
 }
 
+// seen returns t for an operation that follows one which has carried it. It returns nil if t is nil.
+func seen(t *node.Ticket) *node.Ticket {
+	if t == nil || !t.New {
+		return t
+	}
+	again := *t
+	again.New = false
+	return &again
+}
+
 // maxRenewals is how many tickets one script renews, which keeps it below a millisecond.
 const maxRenewals = 500
 

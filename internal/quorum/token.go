@@ -47,13 +47,14 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	for attempt := 1; ; attempt++ {
 		c.token = token
 		r := e.startRound(c.newOp(node.Raise, 0), agreed)
+		r.purpose = complete
 		res := c.awaitRound(ctx, r)
 		if res.Won() {
 			return res
 		}
 		r.dropQueued()
 		counter := highestBid(res.Votes)
-		if counter == 0 || attempt == maxRaises || res.Interrupted || e.remainingValidity(c.req.TTL, start) <= 0 {
+		if counter == 0 || attempt == maxRaises || e.isCanceled(ctx) || e.remainingValidity(c.req.TTL, start) <= 0 {
 			return res
 		}
 		token, agreed = e.pickToken(counter, start, attempt), nil

@@ -110,7 +110,7 @@ func TestToken_RaiseIsCancelable(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		synctest.Wait()
-		if !a.done || !a.res.Interrupted || a.claim != nil {
+		if !a.done || a.res.Decision != quorum.Interrupted || a.claim != nil {
 			t.Errorf("%+v", a)
 		}
 		replyAndDrain(ps, e)

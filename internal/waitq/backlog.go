@@ -104,7 +104,7 @@ func (s *backlogs) renew(b *backlog) {
 		return
 	}
 	defer s.engine.EndOp()
-	if wait := s.sendRenewal(b); wait == nil || !wait().Unreachable() {
+	if wait := s.sendRenewal(b); wait == nil || !wait().Outage() {
 		return
 	}
 	s.mu.Lock()

@@ -57,13 +57,7 @@ func (n *notifier) isSubscribed() bool {
 func (n *notifier) hasPubSubQuorum() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	active := 0
-	for _, s := range n.subscriptions {
-		if s.active {
-			active++
-		}
-	}
-	return active >= quorum.Size(len(n.config.Engine.Nodes()))
+	return quorum.Majority(n.subscriptions, func(s *subscription) bool { return s.active })
 }
 
 // add routes the messages for a waiter to w. If a subscription was active already, it may have missed one.

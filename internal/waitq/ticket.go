@@ -10,11 +10,11 @@ import (
 )
 
 // isUnsettled reports whether the lock is FIFO, but a majority has yet to store the ticket's number.
-func (w *Waiter) isUnsettled() bool { return w.ticket.Fair && !w.ticket.Settled }
+func (w *waiter) isUnsettled() bool { return w.ticket.Fair && !w.ticket.Settled }
 
 // settleTicket gives an unsettled ticket a number above all that a majority knows, and stores it on a majority, so that
 // later callers queue behind it (I8). It reports whether it found the lock free.
-func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
+func (w *waiter) settleTicket(ctx context.Context) (free bool) {
 	if !w.isUnsettled() {
 		return false
 	}
@@ -33,27 +33,27 @@ func (w *Waiter) settleTicket(ctx context.Context) (free bool) {
 
 // heartbeat renews the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which
 // would only block the masters that it reaches. The waiter keeps its number.
-func (w *Waiter) heartbeat(ctx context.Context) (free bool) {
+func (w *waiter) heartbeat(ctx context.Context) (free bool) {
 	res := w.storeTicket(ctx, w.ticket)
-	if w.outages = Streak(w.outages, res.Unreachable()); w.outages > 0 && ctx.Err() == nil {
+	if w.outages = Streak(w.outages, res.Outage()); w.outages > 0 {
 		w.dequeue()
 	}
 	return isFree(res)
 }
 
-func (w *Waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
+func (w *waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Result {
 	if ticket.Fair && !ticket.Settled {
 		ticket.Number = 0 // a master would return it, which would count as its own proposal
 	}
 	w.renewed = time.Now()
-	discard(w.wakeup.poll) // this is a poll
+	discard(w.wakeup.poll) // the replies will show whatever a missed wake-up would have
 	res := w.manager.config.Engine.Enqueue(ctx, w.request(ticket))
 	w.updateTicket(res.Votes)
 	return res
 }
 
 // updateTicket takes the ticket's number and its median position from votes.
-func (w *Waiter) updateTicket(votes []node.Vote) {
+func (w *waiter) updateTicket(votes []node.Vote) {
 	var positions []int
 	for i, v := range votes {
 		if v.Ticket == 0 {
@@ -72,20 +72,20 @@ func (w *Waiter) updateTicket(votes []node.Vote) {
 }
 
 // forgetNumber makes the waiter rejoin at the end of the queue once it has dequeued.
-func (w *Waiter) forgetNumber() {
+func (w *waiter) forgetNumber() {
 	w.ticket.Number, w.ticket.Settled = 0, false
 	clear(w.numbered)
 }
 
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
-func (w *Waiter) dequeue() {
+func (w *waiter) dequeue() {
 	w.leaveBacklog() // first, so that no renewal restores the ticket
 	w.manager.config.Engine.Dequeue(w.request(w.ticket))
 	w.enqueued = false
 	w.passTurn()
 }
 
-func (w *Waiter) request(ticket node.Ticket) quorum.Request {
+func (w *waiter) request(ticket node.Ticket) quorum.Request {
 	req := w.req
 	req.Ticket = &ticket
 	return req
@@ -93,11 +93,5 @@ func (w *Waiter) request(ticket node.Ticket) quorum.Request {
 
 // isFree reports whether a majority would grant an attempt now.
 func isFree(res quorum.Result) bool {
-	n := 0
-	for _, v := range res.Votes {
-		if v.Free {
-			n++
-		}
-	}
-	return n >= quorum.Size(len(res.Votes))
+	return quorum.Majority(res.Votes, func(v node.Vote) bool { return v.Free })
 }

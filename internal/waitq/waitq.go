@@ -1,4 +1,5 @@
-// Package waitq decides when a blocked Acquire tries again.
+// Package waitq repeats the attempts to acquire a lock: [Manager.Try] until the vote has a clear result, and
+// [Manager.Wait] until the lock is free.
 //
 // A refused attempt leaves a ticket in the lock's wait queue on every master, and a release wakes the next waiter by
 // pub/sub. Wake-ups are only hints: waiters also poll, so a lost message costs time but never the lock. See "Waiting"
@@ -18,6 +19,7 @@ import (
 type Config struct {
 	Engine *quorum.Engine
 	Prefix string // of keys and channels
+	Label  string // of holders
 	Rand   drift.Rand
 	Closed <-chan struct{} // ends all waits
 
@@ -41,14 +43,6 @@ func New(config Config) *Manager {
 		local:    localQueues{queues: map[localKey]*localQueue{}},
 		backlogs: backlogs{engine: config.Engine, locks: map[lockID]*backlog{}},
 	}
-}
-
-// Join returns a waiter for req, and its position among the callers of this client that it takes turns with, from 1.
-// The caller must call [Waiter.Leave].
-func (m *Manager) Join(req quorum.Request, backoff Backoff) (w *Waiter, position int) {
-	w = &Waiter{manager: m, req: req, backoff: backoff}
-	w.local, position = m.local.join(req, backoff)
-	return w, position
 }
 
 // Close ends the subscriptions. Call it after the last waiter has left.

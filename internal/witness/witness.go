@@ -7,6 +7,10 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
+// Internals is set when package redlock is initialized. It implements bridge.Internals, and is declared here because
+// package bridge imports redlock.
+var Internals any
+
 // Call describes a method call on a lock or lease. Background work, such as renewal, is not reported.
 type Call struct {
 	Method    string // Acquire, TryAcquire, Extend, Verify, Release, Downgrade, Detach or Resume

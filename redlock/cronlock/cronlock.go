@@ -82,8 +82,7 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	}
 	collides := l.detectNameCollision(ctx, key)
 	lease, err := acquire(ctx)
-	if collides && errors.Is(err, redlock.ErrNotAcquired) &&
-		!errors.Is(err, redlock.ErrUndecided) && !errors.Is(err, redlock.ErrNotFenced) {
+	if collides && errors.Is(err, redlock.ErrHeld) {
 		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, "+
 			"so they share one lock and skip each other; give each its own name with gocron.WithName: %w", key, err)
 		l.warnOnce.Do(func() { slog.Warn(err.Error()) })

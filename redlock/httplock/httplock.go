@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/softwait"
 	"github.com/redquorum/locks/redlock"
 )
@@ -135,7 +136,7 @@ func (b boundedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
 		waitCtx, cancel := context.WithTimeoutCause(ctx, b.maxWait, softwait.ErrExpired)
 		defer cancel()
 		lease, err := b.Locker.Acquire(waitCtx)
-		if !errors.Is(err, context.DeadlineExceeded) || isContention(err) {
+		if !errors.Is(err, context.DeadlineExceeded) || bridge.Redlock.IsHeld(err) {
 			return lease, err
 		}
 	}
@@ -163,7 +164,7 @@ func (c *config) refusalFor(err error) refusal {
 			text:   "The request could not be processed.",
 			log:    true,
 		}
-	case isContention(err) && !errors.Is(err, redlock.ErrClosed):
+	case bridge.Redlock.IsHeld(err) && !errors.Is(err, redlock.ErrClosed):
 		return refusal{
 			status:    c.heldStatus,
 			text:      "Another request is being processed. Please try again in a moment.",
@@ -177,12 +178,6 @@ func (c *config) refusalFor(err error) refusal {
 			log:       true,
 		}
 	}
-}
-
-// isContention reports whether err shows that the lock has another holder.
-func isContention(err error) bool {
-	return errors.Is(err, redlock.ErrNotAcquired) &&
-		!errors.Is(err, redlock.ErrUndecided) && !errors.Is(err, redlock.ErrNotFenced)
 }
 
 // isEmptyName reports whether err was caused by an empty lock name.

@@ -1,0 +1,83 @@
+package quorum
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// Decision is what the votes on an operation mean for its caller.
+type Decision uint8
+
+// The decisions. Taken and Split occur only for an acquire, and Lost only for an operation on a held claim.
+const (
+	Interrupted Decision = iota // the caller gave up before the votes showed anything
+	Won                         // a majority has granted in time
+	Taken                       // another caller has the lock, or comes first
+	Split                       // a quorum has voted without a winner, so the lock may be free
+	Late                        // a majority has granted, but too slowly to leave a valid lease
+	Lost                        // so many nodes lack the claim that no majority can have it
+	NoQuorum                    // too few nodes have voted
+	Rejected                    // like NoQuorum, for errors that only an operator can fix, such as a wrong password
+)
+
+// String returns the name of the decision.
+func (d Decision) String() string {
+	return [...]string{"interrupted", "won", "taken", "split", "late", "lost", "no quorum", "rejected"}[d]
+}
+
+// purpose is what a round asks for, which determines what its refusals prove.
+type purpose uint8
+
+const (
+	maintain purpose = iota // anything but a round of an acquire
+	take                    // the first round of an acquire
+	lastSlot                // the one slot that a minority had free in an otherwise full semaphore
+	complete                // a slot or token for a lock that a majority has found free
+)
+
+// decide turns the votes of a round into a decision. interrupted means that the caller has stopped waiting, so that the
+// outstanding votes count as unknown. Only a round that is not won needs votes.
+func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
+	switch {
+	case t.outcome() == won:
+		return Won
+	case p == maintain && t.refuted():
+		return Lost
+	case p == maintain || t.unreachable():
+		switch {
+		case interrupted:
+			return Interrupted
+		case t.beyondMinority(count(votes, func(v node.Vote) bool { return v.Permanent })):
+			return Rejected
+		}
+		return NoQuorum
+	}
+
+	// A quorum has voted on an acquire, and too few have granted. Callers skip their work if the lock is taken, but the
+	// refusals may all stem from competing attempts that fail too (I9).
+	switch {
+	case p == complete:
+		return Split
+	case p == lastSlot && slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Reason == node.Ahead }):
+		return Split // one node had a slot to spare for this caller, whatever the others' queues say
+	case hasBlocker(votes):
+		return Taken
+	case t.majorityRefused() && t.granted == 0:
+		// The caller can leave the lock to the attempts that it met. Each has a grant, so it does not take this
+		// branch, and goes on until one of them wins.
+		return Taken
+	default:
+		return Split
+	}
+}
+
+// hasBlocker reports whether a majority has refused for one cause: the same holder, shared holders, or waiters ahead.
+// One minimum hold suffices, as only a winner leaves it.
+func hasBlocker(votes []node.Vote) bool {
+	return slices.ContainsFunc(votes, func(v node.Vote) bool {
+		sameCause := func(o node.Vote) bool { return o.Reason == v.Reason && (o.Holder == v.Holder || o.Shared && v.Shared) }
+		return v.Verdict == node.Refused && Majority(votes, sameCause) || strings.HasPrefix(v.Holder, node.ReleasedPrefix)
+	})
+}

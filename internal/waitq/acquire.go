@@ -1,0 +1,116 @@
+package waitq
+
+import (
+	"context"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+// Outcome is how a call of [Manager.Try] or [Manager.Wait] has ended.
+type Outcome struct {
+	Claim *quorum.Claim // nil unless the lock was acquired
+	// Result is that of the winning attempt, or the one that best explains the failure. For a wait, another caller of
+	// the client may have made that attempt.
+	quorum.Result
+	Stop Stop
+}
+
+// Stop says why there are no more attempts.
+type Stop uint8
+
+// The reasons to stop.
+const (
+	Decided   Stop = iota // the result is final
+	Deadlock              // the caller itself holds the lock
+	Exhausted             // Backoff.Attempts is reached
+	Canceled              // the context is done, or the client is closed
+)
+
+// Try acquires the lock if it is free, and does not wait for a holder. deadlocked reports whether a refusal shows that
+// the caller waits for itself.
+//
+// It retries a split vote, or all competing callers could leave a free lock (I9).
+func (m *Manager) Try(ctx context.Context, req quorum.Request, deadlocked func([]node.Vote) bool) Outcome {
+	var last quorum.Result
+	var firstSplit time.Time
+	for splits := 1; ; splits++ {
+		req.Holder = quorum.NewHolder(m.config.Label)
+		claim, res := m.config.Engine.Acquire(ctx, req)
+		if res.Decision != quorum.Interrupted || splits == 1 {
+			last = res
+		}
+		switch {
+		case claim != nil:
+			return Outcome{Claim: claim, Result: res}
+		case m.isCanceled(ctx):
+			return Outcome{Result: last, Stop: Canceled}
+		case !res.Outage() && deadlocked(res.Votes):
+			return Outcome{Result: res, Stop: Deadlock}
+		case res.Decision != quorum.Split:
+			return Outcome{Result: res}
+		case splits == 1:
+			firstSplit = time.Now()
+		case time.Since(firstSplit) > 2*req.Timeout+10*res.RoundTrip:
+			// A live competitor keeps its grants for about one timeout at most, while it waits for a slow master. These
+			// have stayed longer, so they belong to a crashed attempt or to a lease on a master that does not answer.
+			return Outcome{Result: res}
+		}
+		select {
+		case <-time.After(splitDelay(splits, res, m.config.Rand)):
+			continue
+		case <-ctx.Done():
+		case <-m.config.Closed:
+		}
+		return Outcome{Result: last, Stop: Canceled}
+	}
+}
+
+// Wait makes attempts until one wins, through contention and outages. For deadlocked, see [Manager.Try]. onWait is
+// called whenever the caller has to wait, with its position in the queue, from 1, or 0 if that is unknown.
+func (m *Manager) Wait(
+	ctx context.Context, req quorum.Request, backoff Backoff,
+	deadlocked func([]node.Vote) bool, onWait func(position int),
+) Outcome {
+	began := time.Now()
+	w := &waiter{manager: m, req: req, backoff: backoff}
+	defer w.leave()
+
+	// Callers of this client take turns unless the lock is fair, so that the masters see only one of them.
+	var position int
+	if w.local, position = m.local.join(req, backoff); position > 1 {
+		onWait(position)
+	}
+	for attempt := 1; w.takeTurn(ctx); attempt++ {
+		// The attempt carries the waiter's ticket. A master that refuses stores the ticket in the same step, so no
+		// release can come between the refusal and the wait.
+		claim, res := m.config.Engine.Acquire(ctx, w.nextRequest())
+		w.record(res)
+		switch {
+		case claim != nil:
+			w.enqueued = false // the masters have removed the ticket
+			return Outcome{Claim: claim, Result: res}
+		case m.isCanceled(ctx): // takeTurn ends the loop
+		case res.Decision == quorum.Rejected:
+			return Outcome{Result: res}
+		case deadlocked(res.Votes):
+			return Outcome{Result: res, Stop: Deadlock}
+		case attempt == backoff.Attempts:
+			return Outcome{Result: w.lastResult(began), Stop: Exhausted}
+		default:
+			onWait(w.refused(res))
+			w.awaitRetry(ctx, res, attempt)
+		}
+	}
+	return Outcome{Result: w.lastResult(began), Stop: Canceled}
+}
+
+func (m *Manager) isCanceled(ctx context.Context) bool {
+	select {
+	case <-m.config.Closed:
+		return true
+	default:
+		return ctx.Err() != nil
+	}
+}

@@ -33,9 +33,9 @@ type ctxKey struct{}
 // groupChecker has a checker per name. A group's lease counts as a grant of each member.
 type groupChecker map[string]*locktest.Checker
 
-func (x groupChecker) granted(l *redlock.Lease, id int) {
+func (x groupChecker) granted(l *redlock.Lease, id, permits int) {
 	for _, name := range l.Names() {
-		x[name].Granted(locktest.Grant{Lease: l, ID: id}, 0)
+		x[name].Granted(locktest.Grant{Lease: l, ID: id, Permits: permits}, 0)
 	}
 }
 
@@ -50,7 +50,7 @@ func (x groupChecker) use(ctx context.Context, lk redlock.Locker, id int, d time
 	if err != nil {
 		return false
 	}
-	x.granted(l, id)
+	x.granted(l, id, 0)
 	locktest.Sleep(l.Context(), d)
 	x.ended(l)
 	_ = l.Release(context.Background())

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
-	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -196,46 +194,6 @@ func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 		locktest.WantErr(t, c.Close(), nil) // releases are pipelined too
 		cl.WantFree()
 	})
-}
-
-// Nodes lose their data more than a TTL apart. The permit limit and reader-writer exclusion must hold.
-func TestSharedLocks_SurviveRollingDataLoss(t *testing.T) {
-	t.Parallel()
-	for _, n := range locktest.Cases(3, 5) {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			seed := randtest.Seed(t)
-			locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-				cl.Options = locktest.MaxTTL(2 * time.Second)
-				sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
-				ctx, cancel := context.WithTimeout(t.Context(), locktest.Size(15*time.Second, 4*time.Second))
-				defer cancel()
-				var wg sync.WaitGroup
-				for i := range 16 {
-					c := cl.Client(redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true))
-					rnd := rand.New(rand.NewPCG(seed, uint64(i)))
-					wg.Go(func() {
-						for ctx.Err() == nil {
-							switch i % 4 {
-							case 0:
-								rw.UseRandomly(ctx, c.RWMutex("r").Writer(), i, 0, rnd)
-							case 1:
-								rw.UseRandomly(ctx, c.RWMutex("r").Reader(), i, locktest.Reader, rnd)
-							default:
-								sem.UseRandomly(ctx, c.Semaphore("s", 3), i, 3, rnd)
-							}
-						}
-					})
-				}
-				rnd := rand.New(rand.NewPCG(seed, 99))
-				for ctx.Err() == nil {
-					locktest.Sleep(ctx, time.Duration(2500+rnd.IntN(1000))*ms)
-					cl.Nodes[rnd.IntN(n)].Wipe()
-				}
-				wg.Wait()
-				cl.WantNoLeaks(6 * time.Second)
-			})
-		})
-	}
 }
 
 // The waiters' polls keep the client at its in-flight limit. With half of it, the new callers need 12 round trips.

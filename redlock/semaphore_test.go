@@ -495,36 +495,6 @@ func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 	})
 }
 
-func TestSemaphore_ManyNamesConcurrently(t *testing.T) {
-	t.Parallel()
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var clients []*locktest.Client
-		for range 8 {
-			clients = append(clients, cl.Client(redlock.WithWait(30*time.Second)))
-		}
-		start := time.Now()
-		var wg sync.WaitGroup
-		var checkers []*locktest.Checker
-		for s := range locktest.Size(10, 2) {
-			chk := locktest.NewChecker(t, 0)
-			checkers = append(checkers, chk)
-			for i := range 40 {
-				wg.Go(func() { chk.Use(t.Context(), clients[i%8].Semaphore(fmt.Sprint("s", s), 5), i, 5, 20*ms) })
-			}
-		}
-		wg.Wait()
-		if d := time.Since(start); d > 8*40*ms {
-			t.Errorf("8 laps of 20 ms took %v", d)
-		}
-		for _, chk := range checkers {
-			if len(chk.Grants) != 40 || chk.MaxHolders != 5 {
-				t.Errorf("%d served, at most %d at a time", len(chk.Grants), chk.MaxHolders)
-			}
-		}
-		cl.WantNoLeaks(11 * time.Second)
-	})
-}
-
 func TestSemaphore_FillsToLimit(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)

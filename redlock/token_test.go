@@ -356,7 +356,7 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	locktest.WarmUp(t, locktest.Open(t, servers), servers)
 	const turns = 50
-	var k tokenChecker
+	chk := locktest.NewChecker(t, randtest.Seed(t))
 	var wg sync.WaitGroup
 	for i := range 8 {
 		off := []time.Duration{
@@ -366,7 +366,8 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 		wg.Go(func() {
 			for range turns {
 				l := locktest.Acquire(t, c.Mutex("doc"))
-				k.record(t, l)
+				chk.Granted(locktest.Grant{Lease: l}, 0)
+				chk.Ended(l)
 				locktest.Release(t, l)
 			}
 		})
@@ -374,8 +375,8 @@ func TestToken_IncreasesOverRandomQuorums(t *testing.T) {
 	stop := rotateQuorums(servers, randtest.New(t))
 	wg.Wait()
 	stop()
-	if k.n != 8*turns {
-		t.Errorf("%d leases, want %d", k.n, 8*turns)
+	if n := chk.Count(); n != 8*turns {
+		t.Errorf("%d leases, want %d", n, 8*turns)
 	}
 }
 
@@ -385,11 +386,12 @@ func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithNodeTimeout(100*time.Millisecond))
 	locktest.WarmUp(t, c, servers)
-	var k tokenChecker
+	chk := locktest.NewChecker(t, randtest.Seed(t))
 	m := c.Mutex("doc", redlock.WithTTL(time.Second), redlock.WithFenceIdleTTL(20*time.Millisecond))
 	lease := func() {
 		l := locktest.Acquire(t, m)
-		k.record(t, l)
+		chk.Granted(locktest.Grant{Lease: l}, 0)
+		chk.Ended(l)
 		_ = l.Release(t.Context()) // may have expired on a busy machine
 	}
 	for i := range 12 {
@@ -401,25 +403,6 @@ func TestToken_IncreasesAfterCounterLoss(t *testing.T) {
 		return len(servers[0].Keys("*doc*"))+len(servers[1].Keys("*doc*"))+len(servers[2].Keys("*doc*")) == 0
 	})
 	lease()
-}
-
-// tokenChecker checks that the tokens of one name strictly increase in grant order.
-type tokenChecker struct {
-	mu   sync.Mutex
-	last fencing.Token
-	n    int
-}
-
-// record must be called while l is held, so that calls are in grant order.
-func (k *tokenChecker) record(t *testing.T, l *redlock.Lease) {
-	t.Helper()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if l.Token() <= k.last {
-		t.Errorf("token %d after %d", l.Token(), k.last)
-	}
-	k.last = l.Token()
-	k.n++
 }
 
 // rotateQuorums makes a different master fail every few milliseconds.

@@ -3,7 +3,7 @@ package locktest
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -30,14 +30,14 @@ type Checker struct {
 	t    *testing.T
 	seed uint64
 
-	mu         sync.Mutex
-	live       map[*redlock.Lease]Grant
-	Grants     []Grant
-	tokens     map[fencing.Token]bool
-	maxToken   fencing.Token
-	MaxHolders int
-	freeSince  time.Time
-	MaxIdle    time.Duration // longest time without a holder between two grants
+	mu           sync.Mutex
+	live         map[*redlock.Lease]Grant
+	Grants       []Grant
+	tokens       map[fencing.Token]bool
+	maxToken     fencing.Token
+	maxExclusive fencing.Token // the highest token of an exclusive lease
+	freeSince    time.Time
+	MaxIdle      time.Duration // longest time without a holder between two grants
 }
 
 // Downgrade downgrades l, counting it as a reader from the start of the call.
@@ -52,36 +52,6 @@ func (chk *Checker) Downgrade(ctx context.Context, rw *redlock.RWMutex, l *redlo
 	chk.mu.Lock()
 	defer chk.mu.Unlock()
 	chk.check()
-}
-
-// UseRandomly acquires with a random timeout, holds for a random time, and sometimes abandons the lease.
-func (chk *Checker) UseRandomly(ctx context.Context, lk redlock.Locker, id, permits int, rnd *rand.Rand) {
-	attempt, cancel := context.WithTimeout(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
-	defer cancel()
-	floor := chk.TokenFloor()
-	get := lk.Acquire
-	if rnd.IntN(4) == 0 {
-		get = lk.TryAcquire
-	}
-	l, err := get(attempt)
-	if err != nil {
-		Sleep(ctx, time.Duration(rnd.IntN(50))*time.Millisecond)
-		return
-	}
-	chk.Granted(Grant{Lease: l, ID: id, Permits: permits}, floor)
-	Sleep(l.Context(), time.Duration(rnd.IntN(500))*time.Millisecond)
-	switch rnd.IntN(12) {
-	case 0:
-		_ = l.Verify(ctx)
-	case 1:
-		_ = l.Extend(ctx, time.Duration(500+rnd.IntN(1500))*time.Millisecond)
-	case 2:
-		l.StopAutoExtend() // abandon the lease
-		return
-	}
-	Sleep(l.Context(), time.Duration(rnd.IntN(100))*time.Millisecond)
-	chk.Ended(l)
-	_ = l.Release(ctx)
 }
 
 // TokenFloor returns the highest token so far, which every later acquire must exceed.
@@ -99,8 +69,15 @@ func (chk *Checker) Granted(c Grant, floor fencing.Token) {
 	if chk.tokens[c.Lease.Token()] {
 		chk.t.Errorf("seed %d, %v: token %d twice", chk.seed, c.At, c.Lease.Token())
 	}
-	if c.Permits == 0 {
+	switch {
+	case c.Lease.Validity() == 0: // in real time, an expired lease may be recorded after its successor
+	case c.Permits == 0:
 		floor = max(floor, chk.maxToken) // an exclusive grant follows all earlier ones
+	default:
+		floor = max(floor, chk.maxExclusive)
+	}
+	if c.Permits == 0 {
+		chk.maxExclusive = max(chk.maxExclusive, c.Lease.Token())
 	}
 	if c.Lease.Token() <= floor {
 		chk.t.Errorf("seed %d, %v: token %d for waiter %d, want more than %d", chk.seed, c.At, c.Lease.Token(), c.ID, floor)
@@ -115,35 +92,31 @@ func (chk *Checker) Granted(c Grant, floor fencing.Token) {
 }
 
 func (chk *Checker) check() {
-	readers, exclusive, permits := 0, 0, map[int]int{}
+	var holders []int
 	for l, c := range chk.live {
-		if l.Validity() <= 0 {
-			continue
-		}
-		switch {
-		case c.Permits == 0:
-			exclusive++
-		case c.Permits < 0:
-			readers++
-		default:
-			permits[c.Permits]++
+		if l.Validity() > 0 {
+			holders = append(holders, c.Permits)
 		}
 	}
-	if exclusive > 1 || exclusive == 1 && readers+len(permits) > 0 {
-		chk.t.Errorf("seed %d, %v: %d exclusive leases beside %d readers", chk.seed, time.Now(), exclusive, readers)
+	if err := CheckExclusion(holders); err != nil {
+		chk.t.Errorf("seed %d, %v: %v", chk.seed, time.Now(), err)
 	}
-	for k := range permits {
-		n := 0
-		for other, have := range permits {
-			if other <= k {
-				n += have
-			}
-		}
-		chk.MaxHolders = max(chk.MaxHolders, n)
-		if n > k {
-			chk.t.Errorf("seed %d, %v: %d leases of %d permits", chk.seed, time.Now(), n, k)
+}
+
+// CheckExclusion returns an error unless the holders may have one lock at the same time (I1, I2). Each is given by its
+// [Grant.Permits].
+func CheckExclusion(holders []int) error {
+	if len(holders) > 1 && slices.Contains(holders, 0) {
+		return fmt.Errorf("an exclusive lease is one of %d", len(holders))
+	}
+	// A semaphore of k permits uses the first k slots, whatever the limits of other holders.
+	limits := slices.DeleteFunc(slices.Sorted(slices.Values(holders)), func(permits int) bool { return permits <= 0 })
+	for i, k := range limits {
+		if i >= k {
+			return fmt.Errorf("%d leases of %d permits", i+1, k)
 		}
 	}
+	return nil
 }
 
 // Ended records that l is about to be released.

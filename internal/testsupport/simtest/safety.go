@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -15,7 +16,6 @@ func (h *History) checkExclusion(a *acquisition) {
 	if !a.isHeld() || a.unprotected {
 		return
 	}
-	holders, permits := 1, a.lock.Permits
 	for _, o := range h.acquisitions {
 		if o.unprotected {
 			continue
@@ -23,16 +23,34 @@ func (h *History) checkExclusion(a *acquisition) {
 		if o.minHoldApplies && h.now() < o.granted+o.minHold*98/100 && o.lock.excludes(a.lock) {
 			h.violatef("minimum hold: %v gets %v %v after %v, who wanted it taken for %v", a, a.lock, h.now()-o.granted, o, o.minHold)
 		}
-		if o == a || !o.isHeld() || !o.lock.sharesKeys(a.lock) {
-			continue
-		}
-		if o.lock.excludes(a.lock) {
-			h.violatef("I1: %v has %v, and so has %v for %v yet", a, a.lock, o, o.lease.Validity())
-		}
-		holders, permits = holders+1, max(permits, o.lock.Permits)
 	}
-	if a.lock.Kind == node.Semaphore && holders > permits {
-		h.violatef("I2: %v is one of %d holders of %v", a, holders, a.lock)
+	invariant := "I1"
+	if a.lock.Kind == node.Semaphore {
+		invariant = "I2"
+	}
+	for _, name := range a.lock.Names {
+		var others []*acquisition
+		holders := []int{a.lock.permits()}
+		for _, o := range h.acquisitions {
+			if o != a && !o.unprotected && o.isHeld() && o.lock.sharesKeys(a.lock) && slices.Contains(o.lock.Names, name) {
+				others, holders = append(others, o), append(holders, o.lock.permits())
+			}
+		}
+		if err := locktest.CheckExclusion(holders); err != nil {
+			h.violatef("%s: %v has %v beside %v: %v", invariant, a, a.lock, others, err)
+		}
+	}
+}
+
+// permits returns the lock's [locktest.Grant.Permits].
+func (l Lock) permits() int {
+	switch l.Kind {
+	case node.Reader:
+		return locktest.Reader
+	case node.Semaphore:
+		return l.Permits
+	default:
+		return 0
 	}
 }
 

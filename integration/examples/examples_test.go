@@ -30,7 +30,9 @@ func build(t *testing.T) programs {
 	t.Helper()
 	p := programs{folder: t.TempDir(), masters: redistest.URLs(redistest.Start(t, 3))}
 	p.env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(p.masters, ","))
-	if out, err := exec.Command("go", "build", "-C", "../../examples", "-ldflags=-s -w", "-o", p.folder, "./...").CombinedOutput(); err != nil {
+	// The examples do not use gin's MessagePack codec, which is slow to compile.
+	cmd := exec.Command("go", "build", "-C", "../../examples", "-tags=nomsgpack", "-ldflags=-s -w", "-o", p.folder, "./...")
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return p

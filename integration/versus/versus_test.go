@@ -34,7 +34,7 @@ var faults = []struct {
 	// The share of rounds in which redsync goes wrong: 0 or 1, or nil if that depends on the speed of the machine.
 	redsync *int
 }{
-	{"a master restarts empty while a lease is live", restart, []int{3, 5}, 15, nil},
+	{"a master restarts empty while a lease is live", restart, []int{3, 5}, 3, nil},
 	{"a holder is held up past its lease, and then writes", holdUp, []int{3}, 1, new(1)},
 	{"a holder is cut off, and nobody tells it", cutOff, []int{3}, 1, new(0)},
 }

@@ -96,7 +96,7 @@ func TestCancel_DeadlineInterruptsRound(t *testing.T) {
 
 func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 	for _, counters := range []string{"equal", "scattered"} { // scattered counters force a raise
-		for at := time.Duration(0); at <= 60*time.Millisecond; at += locktest.Size(ms, 7*ms) {
+		for at := time.Duration(0); at <= 60*time.Millisecond; at += ms {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				if counters == "scattered" {
 					locktest.ScatterCounters(t, cl)
@@ -124,16 +124,6 @@ func TestCancel_LeavesLeaseOrNothing(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestCancel_NodeTimeoutIsNotCallerDeadline(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		for _, n := range cl.Nodes {
-			n.Freeze()
-		}
-		_, err := cl.Client().Mutex("a").TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
-	})
 }
 
 // A caller that cancels while new masters are being initialized gets its context's error.

@@ -63,7 +63,7 @@ func TestDeadlock_BackgroundWorkAcquiresLater(t *testing.T) {
 	}
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		a := cl.Client()
-		for _, c := range locktest.Cases(a, cl.Client()) {
+		for _, c := range []*locktest.Client{a, cl.Client()} {
 			for _, own := range []func(context.Context) context.Context{free, limited, cancelable} {
 				got := make(chan error, 1)
 				locktest.WantErr(t, redlock.Do(t.Context(), a.Mutex("m"), func(ctx context.Context) error {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
-	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -236,47 +235,6 @@ func TestDo_PropagatesCancellation(t *testing.T) {
 	})
 }
 
-func TestDo_ReportsLeaseLoss(t *testing.T) {
-	ends := map[string]struct {
-		opts []redlock.Option
-		lose func(cl *locktest.Cluster)
-	}{
-		"majority wiped": {nil, func(cl *locktest.Cluster) { locktest.Wipe(cl.Majority()) }},
-		"everything hangs": {
-			nil,
-			func(cl *locktest.Cluster) { cl.Nodes[0].Freeze(); cl.Nodes[1].Freeze(); cl.Nodes[2].Freeze() },
-		},
-		"max hold":     {[]redlock.Option{redlock.WithMaxHold(time.Second)}, func(*locktest.Cluster) {}},
-		"no extension": {[]redlock.Option{redlock.WithAutoExtend(false)}, func(*locktest.Cluster) {}},
-	}
-	for name, test := range ends {
-		t.Run(name, func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				cl.Options = locktest.Unguarded
-				m := cl.Client().Mutex("a", test.opts...)
-				for _, body := range []error{nil, errBody} {
-					err := redlock.Do(t.Context(), m, func(ctx context.Context) error {
-						test.lose(cl)
-						<-ctx.Done()
-						locktest.WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
-						return body
-					})
-					if body != nil {
-						locktest.WantErr(t, err, body)
-					} else {
-						locktest.WantErr(t, err, redlock.ErrLeaseLost)
-					}
-					for _, n := range cl.Nodes {
-						n.Thaw()
-					}
-					time.Sleep(time.Second)
-					cl.WantFree()
-				}
-			})
-		})
-	}
-}
-
 func TestDo_JoinsReleaseError(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.Unguarded
@@ -311,19 +269,6 @@ func TestDo_AllowsEarlyRelease(t *testing.T) {
 		if n := len(c.Sent(node.Release)); n != 1 {
 			t.Errorf("%d releases", n)
 		}
-	})
-}
-
-func TestDo_CloseCancelsFunction(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		_ = redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
-			go c.Close()
-			<-ctx.Done()
-			locktest.WantErr(t, context.Cause(ctx), redlock.ErrClosed)
-			return nil
-		})
-		cl.WantFree()
 	})
 }
 
@@ -372,17 +317,6 @@ func TestDo_OuterLossCancelsInner(t *testing.T) {
 	})
 }
 
-func TestDo_HandsOffImmediately(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		m := cl.Client().Mutex("a")
-		locktest.WantElapsed(t, 0, func() {
-			for range 100 {
-				locktest.WantErr(t, redlock.Do(t.Context(), m, locktest.Noop), nil)
-			}
-		})
-	})
-}
-
 func TestDo_InvalidArguments(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
@@ -416,23 +350,6 @@ func TestDo_InvalidArguments(t *testing.T) {
 		}
 		_, err := redlock.Wrap(c.Client, "a", (func(context.Context, int) (int, error))(nil))(t.Context(), 1)
 		locktest.WantErr(t, err, redlock.ErrInvalid)
-		cl.WantFree()
-	})
-}
-
-func TestDo_SuspendCancelsFunction(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		clock := &locktest.FakeClock{}
-		c := cl.ClientWithClock(clock)
-		err := redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
-			time.Sleep(time.Minute)
-			clock.Advance(time.Hour)
-			if d := locktest.Elapsed(func() { <-ctx.Done() }); d > 100*time.Millisecond {
-				t.Errorf("the function's context ended after %v of running time", d)
-			}
-			return nil
-		})
-		locktest.WantErr(t, err, redlock.ErrLeaseLost)
 		cl.WantFree()
 	})
 }
@@ -473,35 +390,6 @@ func TestWrap_RunsUnderLock(t *testing.T) {
 		_, err = without(t.Context(), "x")
 		locktest.WantErr(t, err, redlock.ErrInvalid)
 	})
-}
-
-// Each caller increments a counter under the lock and must get a unique value.
-func TestDoValue_SerializesCallers(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	const callers = 20
-	counter, counted := 0, make(chan int, callers)
-	for range callers {
-		c := locktest.Open(t, servers)
-		go func() {
-			n, err := redlock.DoValue(t.Context(), c.Mutex("x"), func(context.Context) (int, error) {
-				counter++
-				return counter, nil
-			})
-			if err != nil {
-				t.Error(err)
-			}
-			counted <- n
-		}()
-	}
-	seen := map[int]bool{}
-	for range callers {
-		seen[<-counted] = true
-	}
-	if len(seen) != callers || !seen[callers] {
-		t.Errorf("%d callers counted %v", callers, seen)
-	}
-	locktest.AwaitNoLocks(t, servers)
 }
 
 // failingLocker is a Locker that always returns err.

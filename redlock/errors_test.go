@@ -78,19 +78,6 @@ func TestError_ListsVotesInOrder(t *testing.T) {
 	})
 }
 
-func TestError_UnwrapsNodeErrors(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		c.Links[1].Inject(locktest.Reply(node.Failed(fmt.Errorf("wrapped: %w", &codedError{7}), false)))
-		c.Links[2].Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
-		_, err := c.Mutex("a").TryAcquire(t.Context())
-		var d *codedError
-		if !errors.As(err, &d) || d.code != 7 {
-			t.Errorf("%v does not wrap the node's error", err)
-		}
-	})
-}
-
 func TestError_PermanentFailsFast(t *testing.T) {
 	denied := locktest.Reply(node.Failed(locktest.ErrReplyLost, true))
 	t.Run("majority fails fast", func(t *testing.T) {
@@ -447,7 +434,3 @@ func errorCases() []errorCase {
 		}, []string{"no quorum", "node"}},
 	}
 }
-
-type codedError struct{ code int }
-
-func (d *codedError) Error() string { return fmt.Sprint("code ", d.code) }

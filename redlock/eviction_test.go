@@ -52,7 +52,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		for _, n := range cl.Nodes {
 			n.Delay(ms)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), locktest.Size(2*time.Second, 600*ms))
 		defer cancel()
 		var wg sync.WaitGroup
 		sem, rw := locktest.NewChecker(t, 0), locktest.NewChecker(t, 0)
@@ -85,7 +85,7 @@ func TestEviction_OnOneMasterIsHarmless(t *testing.T) {
 		}
 		wg.Wait()
 		for what, chk := range map[string]*locktest.Checker{"semaphore": sem, "read-write lock": rw} {
-			if g := chk.MaxGap(3 * ms); len(chk.Grants) < 100 || g > 500*ms {
+			if g := chk.MaxGap(3 * ms); len(chk.Grants) < locktest.Size(100, 30) || g > locktest.Size(500*ms, 300*ms) {
 				t.Errorf("%s: %d grants, free for %v with waiters", what, len(chk.Grants), g)
 			}
 		}

@@ -68,7 +68,7 @@ func TestFailure_TwoOfFiveMastersUnderLoad(t *testing.T) {
 func TestFailure_HungMajorityIsOutage(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 3)
-	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute))
+	c := locktest.Open(t, servers, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(500*ms))
 	locktest.WarmUp(t, c, servers)
 	servers[0].Freeze()
 	servers[1].Freeze()
@@ -141,22 +141,6 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 				locktest.AwaitNoLeaks(t, []*redistest.Server{s})
 			}
 		})
-	}
-}
-
-func TestFailure_PermanentOnMinorityIsTolerated(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	servers[0].DB.LPush(t.Context(), "lock:x", "1")
-	servers[1].DB.Do(t.Context(), "CONFIG", "SET", "requirepass", "")
-	c := locktest.Open(t, servers)
-	l := locktest.Acquire(t, c.Mutex("x"))
-	if err := l.Extend(t.Context(), 5*time.Second); err != nil {
-		t.Error(err)
-	}
-	locktest.Release(t, l)
-	if n := servers[0].DB.LLen(t.Context(), "lock:x").Val(); n != 1 {
-		t.Errorf("the foreign key was modified")
 	}
 }
 

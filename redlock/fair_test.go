@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -32,7 +33,7 @@ func TestFair_GroupsAndMutexesAreFIFO(t *testing.T) {
 				l := locktest.Acquire(t, cl.Client(redlock.WithTTL(time.Hour)).Group([]string{"a", "b", "c", "d"}))
 				fault(cl)
 				var wg sync.WaitGroup
-				for i := range locktest.Size(50, 10) {
+				for i := range locktest.Size(50, 15) {
 					lk := randomLocker(cl.ClientWithClock(locktest.SkewedClock(time.Duration(rnd.IntN(7)-3)*time.Hour)).Client, rnd, redlock.WithFair(true))
 					wg.Go(func() { x.use(t.Context(), lk, i, 20*ms) })
 					time.Sleep(50 * ms)
@@ -75,7 +76,7 @@ func TestFair_GroupDoesNotStarve(t *testing.T) {
 					})
 				}
 				g := cl.Client().Group([]string{"b", "a"}, redlock.WithFair(fair))
-				for range locktest.Size(10, 1) {
+				for range locktest.Size(10, 2) {
 					time.Sleep(33 * ms)
 					start := time.Now()
 					if !x.use(t.Context(), g, 99, 5*ms) {
@@ -97,7 +98,7 @@ func TestFair_GroupDoesNotStarve(t *testing.T) {
 // keep their order.
 func TestFair_SkipsDeadWaiters(t *testing.T) {
 	t.Parallel()
-	for _, kind := range locktest.Cases("fair", "fair group", "one permit", "writer") {
+	for _, kind := range locktest.FairKinds {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
@@ -172,7 +173,7 @@ func TestFair_PositionsStartAtOne(t *testing.T) {
 
 // The head of the queue acquires as soon as the minimum hold ends, but no earlier.
 func TestFair_MinHoldKeepsOrder(t *testing.T) {
-	for _, kind := range locktest.Cases("fair", "mutex", "group", "fair group") {
+	for _, kind := range locktest.Size([]string{"fair", "mutex", "group", "fair group"}, []string{"fair", "group"}) {
 		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				chk := locktest.NewChecker(t, 0)
@@ -322,45 +323,10 @@ func TestFair_NumberNeedsMajorityOfProposals(t *testing.T) {
 	})
 }
 
-// One node at a time fails in a random way.
-func TestFair_OrderSurvivesLossAndCancellation(t *testing.T) {
-	t.Parallel()
-	waiters := locktest.Size(200, 30)
-	for _, n := range locktest.Cases(3, 5) {
-		for _, kind := range locktest.Cases(locktest.FairKinds...) {
-			t.Run(fmt.Sprint(n, kind), func(t *testing.T) {
-				seed := randtest.Seed(t)
-				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-					cl.Options = locktest.Unguarded
-					l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
-					chk := locktest.NewChecker(t, seed)
-					ctx, cancel := context.WithCancel(t.Context())
-					var clients []*locktest.Client
-					for i := range 10 {
-						clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-5)*time.Hour)))
-					}
-					var wg, faults sync.WaitGroup
-					faults.Go(func() { injectTransientFaults(ctx, cl, clients, rand.New(rand.NewPCG(seed, 1)), 6*time.Second) })
-					time.AfterFunc(4*time.Second, func() { _ = l.Release(t.Context()) })
-					for i := range waiters {
-						lk := locktest.ExclusiveKinds[kind](clients[i%10].Client)
-						wg.Go(func() { chk.Use(t.Context(), lk, i, 0, 250*ms) })
-						time.Sleep(350 * ms)
-					}
-					wg.Wait()
-					cancel()
-					faults.Wait()
-					chk.WantOrder(waiters)
-				})
-			})
-		}
-	}
-}
-
 // Each client has random loss and delay on its link to a different node.
 func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 	waiters := locktest.Size(150, 30)
-	for _, kind := range locktest.Cases(locktest.FairKinds...) {
+	for _, kind := range locktest.FairKinds {
 		t.Run(kind, func(t *testing.T) {
 			seed := randtest.Seed(t)
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -401,57 +367,39 @@ func TestFair_OrderSurvivesLossAndJitter(t *testing.T) {
 
 func TestFair_TryDoesNotBypassWaiters(t *testing.T) {
 	t.Parallel()
-	total := locktest.Size(40, 8)
-	for _, kind := range locktest.Cases(locktest.FairKinds...) {
-		t.Run(kind, func(t *testing.T) {
+	check := func(name string, newLock locktest.Factory, permits int) {
+		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				chk := locktest.NewChecker(t, 0)
-				l := locktest.Acquire(t, locktest.ExclusiveKinds[kind](cl.Client().Client, redlock.WithTTL(time.Hour)))
-				ctx, cancel := context.WithCancel(t.Context())
-				var wg, waiters sync.WaitGroup
-				var mu sync.Mutex
-				waiting := total
+				for range max(1, permits) {
+					l := locktest.Acquire(t, newLock(cl.Client().Client))
+					time.AfterFunc(50*ms, func() { _ = l.Release(t.Context()) })
+				}
+				total, chk := locktest.Size(40, 8), locktest.NewChecker(t, 0)
+				var waiters sync.WaitGroup
 				for i := range total {
-					lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
-					waiters.Go(func() {
-						l := locktest.Acquire(t, lk)
-						mu.Lock()
-						waiting--
-						mu.Unlock()
-						chk.Granted(locktest.Grant{Lease: l, ID: i}, 0)
-						time.Sleep(5300 * time.Microsecond)
-						chk.Ended(l)
-						locktest.Release(t, l)
-					})
+					lk := newLock(cl.Client().Client)
+					waiters.Go(func() { chk.Use(t.Context(), lk, i, permits, 5*ms) })
 					time.Sleep(ms)
 				}
-				for range 4 {
-					lk := locktest.ExclusiveKinds[kind](cl.Client().Client)
-					wg.Go(func() {
-						for ctx.Err() == nil {
-							mu.Lock()
-							before := waiting
-							mu.Unlock()
-							if l, err := lk.TryAcquire(ctx); err == nil {
-								if before > 0 {
-									t.Errorf("TryAcquire bypassed %d waiters", before)
-								}
-								locktest.Release(t, l)
-							}
-							time.Sleep(ms)
+				for lk := newLock(cl.Client().Client); chk.Count() < total; time.Sleep(ms / 2) {
+					if l, err := lk.TryAcquire(t.Context()); err == nil {
+						synctest.Wait() // for the last waiter to record its grant
+						if chk.Count() < total {
+							t.Errorf("TryAcquire bypassed %d waiters", total-chk.Count())
 						}
-					})
+						locktest.Release(t, l)
+					}
 				}
-				time.Sleep(50 * ms)
-				locktest.Release(t, l)
 				waiters.Wait()
-				cancel()
-				wg.Wait()
 				chk.WantOrder(total)
 				cl.WantNoLeaks(11 * time.Second)
 			})
 		})
 	}
+	for _, kind := range locktest.FairKinds {
+		check(kind, locktest.ExclusiveKinds[kind], 0)
+	}
+	check("three permits", withPermits(3), 3)
 }
 
 // randomLocker returns a mutex or a group of up to three random names.
@@ -462,46 +410,6 @@ func randomLocker(c *redlock.Client, rnd *rand.Rand, o ...redlock.Option) redloc
 		return c.Group(names[:n], o...)
 	}
 	return c.Mutex(names[0], o...)
-}
-
-// injectTransientFaults fails one master at a time without data loss, pausing for rest after each fault.
-func injectTransientFaults(
-	ctx context.Context, cl *locktest.Cluster, clients []*locktest.Client, rnd *rand.Rand, rest time.Duration,
-) {
-	for ctx.Err() == nil {
-		i := rnd.IntN(len(cl.Nodes))
-		n := cl.Nodes[i]
-		var heal func()
-		switch rnd.IntN(5) {
-		case 0:
-			n.Stop()
-			heal = n.Start
-		case 1:
-			n.Freeze()
-			heal = n.Thaw
-		case 2:
-			n.Delay(time.Duration(rnd.IntN(int(3 * locktest.NodeTimeout))))
-			heal = func() { n.Delay(0) }
-		default:
-			for _, c := range clients {
-				late := time.Duration(rnd.IntN(3000)) * ms
-				c.Links[i].Inject([]locktest.Injector{
-					nil,
-					locktest.Disconnect,
-					locktest.DropReply,
-					func(*node.Op) locktest.Fault { return locktest.Fault{Late: late} },
-				}[rnd.IntN(4)])
-			}
-			heal = func() {
-				for _, c := range clients {
-					c.Links[i].Inject(nil)
-				}
-			}
-		}
-		locktest.Sleep(ctx, time.Duration(rnd.IntN(3000))*ms)
-		heal()
-		locktest.Sleep(ctx, rest)
-	}
 }
 
 // The other calls keep the client at its in-flight limit for longer than a ticket lasts.

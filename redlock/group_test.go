@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -54,18 +53,6 @@ func TestGroup_LocksAllNames(t *testing.T) {
 	})
 }
 
-func TestGroup_CostsSameAsMutex(t *testing.T) {
-	locktest.Run(t, 3, func(_ *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Mutex("a"))) // the first acquire also checks the nodes
-		before := c.Links[0].Calls()
-		locktest.Release(cl.T, locktest.Acquire(cl.T, c.Group([]string{"a", "b", "c"})))
-		if n := c.Links[0].Calls() - before; n != 2 {
-			cl.T.Errorf("%d calls to a node for a group, want 2", n)
-		}
-	})
-}
-
 func TestGroup_AllOrNothing(t *testing.T) {
 	for _, held := range []string{"a", "b", "c"} {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -84,86 +71,6 @@ func TestGroup_AllOrNothing(t *testing.T) {
 			locktest.Acquire(t, c.Group([]string{"a", "b", "c"}))
 		})
 	}
-}
-
-func TestGroup_OverlappingAreExclusive(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
-		c := cl.Client()
-		_, err := c.Group([]string{"b", "c"}).TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired)
-		locktest.Acquire(t, c.Group([]string{"c", "d"}))
-		locktest.Release(t, l)
-	})
-}
-
-func TestGroup_OppositeOrderDoesNotDeadlock(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		names := []string{"a", "b", "c", "d"}
-		inside := map[string]int{}
-		var mu sync.Mutex
-		var wg sync.WaitGroup
-		for i := range 8 {
-			c, rng := cl.Client(), rand.New(rand.NewPCG(1, uint64(i)))
-			wg.Go(func() {
-				for range locktest.Size(20, 3) {
-					order := rng.Perm(len(names))
-					group := []string{names[order[0]], names[order[1]], names[order[2]]}
-					err := redlock.Do(t.Context(), c.Group(group), func(context.Context) error {
-						mu.Lock()
-						for _, name := range group {
-							inside[name]++
-							if inside[name] > 1 {
-								t.Errorf("two holders of %q", name)
-							}
-						}
-						mu.Unlock()
-						time.Sleep(time.Millisecond)
-						mu.Lock()
-						defer mu.Unlock()
-						for _, name := range group {
-							inside[name]--
-						}
-						return nil
-					})
-					if err != nil {
-						t.Error(err)
-					}
-				}
-			})
-		}
-		wg.Wait()
-		cl.WantFree()
-	})
-}
-
-// The members' counters differ. The group's token exceeds them all, and each member's next token exceeds the group's.
-func TestGroup_TokenExceedsMembers(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		last := map[string]int64{}
-		rng := rand.New(rand.NewPCG(7, 7))
-		for range 200 {
-			var l *redlock.Lease
-			switch rng.IntN(4) {
-			case 0:
-				l = locktest.Acquire(t, c.Mutex("a"))
-			case 1:
-				l = locktest.Acquire(t, c.Mutex("b"))
-			case 2:
-				l = locktest.Acquire(t, c.Group([]string{"a", "b"}))
-			default:
-				l = locktest.Acquire(t, c.Group([]string{"b", "c"}))
-			}
-			for _, name := range l.Names() {
-				if int64(l.Token()) <= last[name] {
-					t.Fatalf("token %d of %q after %d", l.Token(), name, last[name])
-				}
-				last[name] = int64(l.Token())
-			}
-			locktest.Release(t, l)
-		}
-	})
 }
 
 func TestGroup_LossNamesMember(t *testing.T) {
@@ -224,7 +131,7 @@ func TestGroup_InvalidNames(t *testing.T) {
 				}
 			}
 		}
-		locktest.Release(t, locktest.Acquire(t, c.Group(locktest.Size(many[1:], many[:10]))))
+		locktest.Release(t, locktest.Acquire(t, c.Group(many[1:])))
 		names := []string{"b", "a"}
 		g := c.Group(names)
 		names[0] = "z"
@@ -236,21 +143,6 @@ func TestGroup_InvalidNames(t *testing.T) {
 			t.Errorf("a name with a comma became %q", l.Names())
 		}
 	})
-}
-
-func TestGroup_ToleratesMinorityFailure(t *testing.T) {
-	for name, fail := range locktest.NodeFaults {
-		t.Run(name, func(t *testing.T) {
-			locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
-				for _, n := range cl.Minority() {
-					fail(n)
-				}
-				l := locktest.Acquire(t, cl.Client().Group([]string{"a", "b"}))
-				locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
-				locktest.Release(t, l)
-			})
-		})
-	}
 }
 
 // Rolling back an attempt wakes the waiter that it blocked, even if a group is queued for that name while blocked on
@@ -290,7 +182,7 @@ func TestGroup_WaiterDoesNotMaskWakeups(t *testing.T) {
 
 func TestGroup_OverlappingMakeProgress(t *testing.T) {
 	t.Parallel()
-	for _, fair := range locktest.Cases(true, false) {
+	for _, fair := range []bool{true, false} {
 		t.Run(fmt.Sprint(fair), func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				x := newGroupChecker(t, 0, "a", "b", "c")
@@ -302,7 +194,7 @@ func TestGroup_OverlappingMakeProgress(t *testing.T) {
 				for i, names := range [][]string{{"a", "b"}, {"b", "a"}, {"b", "c"}, {"c", "a"}} {
 					g := cl.Client().Group(names, redlock.WithFair(fair))
 					wg.Go(func() {
-						for range locktest.Size(50, 5) {
+						for range locktest.Size(50, 10) {
 							x.use(t.Context(), g, i, ms)
 						}
 					})

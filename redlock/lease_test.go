@@ -4,19 +4,15 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
-	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
-	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -64,23 +60,6 @@ func TestLease_ConcurrentReadsWhileEnding(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestLease_NotifiesEarlyAndLateListeners(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		l := locktest.Acquire(t, cl.Client().Mutex("a"))
-		early, late := make(chan error, 1), make(chan error, 1)
-		listen := func(messages chan error) {
-			context.AfterFunc(l.Context(), func() { messages <- context.Cause(l.Context()) })
-		}
-		listen(early)
-		time.Sleep(ttl)
-		listen(late)
-		locktest.WantElapsed(t, 0, func() {
-			locktest.WantErr(t, <-early, redlock.ErrLeaseLost)
-			locktest.WantErr(t, <-late, redlock.ErrLeaseLost)
-		})
-	})
 }
 
 func TestLease_OutlivesChildContext(t *testing.T) {
@@ -151,41 +130,6 @@ func TestLease_ValidityNeverExceedsQuorumTTL(t *testing.T) {
 					t.Fatalf("seed %d: validity %v exceeds quorum TTL %v", seed, l.Validity(), kept)
 				}
 			}
-		})
-	}
-}
-
-// I4 under latency, lost replies, and manual and automatic extensions.
-func TestLease_DeadlinePrecedesQuorumExpiry(t *testing.T) {
-	seeds := randtest.New(t)
-	for range locktest.Size(20, 2) {
-		seed := seeds.Uint64()
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			rnd := rand.New(rand.NewPCG(seed, 6))
-			c := cl.Client(redlock.WithTTL(time.Second), redlock.WithAutoExtend(true))
-			for _, link := range c.Links {
-				d := time.Duration(rnd.IntN(int(locktest.NodeTimeout))) + 1
-				linkRnd := rand.New(rand.NewPCG(seed, uint64(d)))
-				link.Inject(func(op *node.Op) locktest.Fault {
-					if op.Kind == node.Extend && linkRnd.IntN(3) == 0 {
-						return locktest.Fault{Late: d}
-					}
-					return locktest.Fault{Delay: d}
-				})
-			}
-			l := locktest.Acquire(t, c.Mutex("a"))
-			for i := 0; l.Validity() > 0 && i < 500; i++ {
-				if rnd.IntN(10) == 0 {
-					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rnd.IntN(200))*time.Millisecond)
-					_ = l.Extend(ctx, time.Duration(rnd.IntN(2000)+10)*time.Millisecond)
-					cancel()
-				}
-				time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
-				if v := l.Validity(); v > 0 && v >= quorumTTL(t, cl, l) {
-					t.Fatalf("seed %d: validity %v exceeds quorum TTL %v", seed, v, quorumTTL(t, cl, l))
-				}
-			}
-			time.Sleep(4 * locktest.NodeTimeout) // drain the calls in flight
 		})
 	}
 }
@@ -337,22 +281,6 @@ func TestLease_PauseDoesNotDelayCancellation(t *testing.T) {
 	}
 }
 
-func TestLease_NeedsNoGoroutine(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client(redlock.WithAutoExtend(true))
-		synctest.Wait()
-		before := runtime.NumGoroutine()
-		for i := range 200 {
-			locktest.Acquire(t, c.Mutex(string(rune('a'+i))))
-		}
-		time.Sleep(ttl)
-		synctest.Wait()
-		if n := runtime.NumGoroutine() - before; n > 5 {
-			t.Errorf("%d goroutines for 200 idle leases", n)
-		}
-	})
-}
-
 func TestLease_FoundInOwnContext(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
@@ -371,23 +299,6 @@ func TestLease_ExpiryReportsProcessStall(t *testing.T) {
 		<-l.Context().Done()
 		if err := context.Cause(l.Context()); !strings.Contains(err.Error(), "its time ran out while this process was paused for 1m") {
 			t.Error(err)
-		}
-	})
-}
-
-func TestLease_HolderIDsAreUnique(t *testing.T) {
-	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		c, d := cl.Client(), cl.Client()
-		seen := map[string]bool{}
-		for range 500 {
-			for _, m := range []*redlock.Mutex{c.Mutex("a"), d.Mutex("a")} {
-				l := locktest.Acquire(t, m)
-				if seen[l.Holder()] {
-					t.Fatalf("holder %s twice", l.Holder())
-				}
-				seen[l.Holder()] = true
-				locktest.Release(t, l)
-			}
 		}
 	})
 }

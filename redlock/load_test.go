@@ -87,7 +87,7 @@ func TestSharedLocks_TokensDoNotOutrunClock(t *testing.T) {
 
 func wantTokensNearClock(t *testing.T, lock redlock.Locker) {
 	t.Helper()
-	for range locktest.Size(16, 1) {
+	for range locktest.Size(16, 4) {
 		lease, err := lock.Acquire(t.Context())
 		if lead := time.Until(time.UnixMicro(int64(lease.Token()))); err != nil || lead > 30*ms {
 			t.Errorf("the token is %v ahead of the clock, error: %v", lead, err)

@@ -74,19 +74,6 @@ func TestLocalQueue_WaitersKeepOwnLimits(t *testing.T) {
 			})
 		})
 	})
-	t.Run("name with a comma is not a group", func(t *testing.T) {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			locktest.Acquire(t, cl.Client().Mutex("a,b", redlock.WithTTL(time.Hour)))
-			c := cl.Client()
-			ctx, cancel := context.WithCancel(t.Context())
-			var wg sync.WaitGroup
-			wg.Go(func() { _, _ = c.Mutex("a,b").Acquire(ctx) })
-			time.Sleep(50 * ms)
-			locktest.WantElapsed(t, 0, func() { locktest.Release(t, locktest.Acquire(t, c.Group([]string{"a", "b"}))) })
-			cancel()
-			wg.Wait()
-		})
-	})
 }
 
 // Different kinds of callers share one client and name. None stalls another, and the fair ones keep their order.

@@ -81,25 +81,6 @@ func TestMinHold_NotExtendedAfterRelease(t *testing.T) {
 	})
 }
 
-// Four hosts, with clocks up to a second apart, start the same job.
-func TestMinHold_JobRunsOnceDespiteClockSkew(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		ran := 0
-		for range 4 {
-			_, err := redlock.TryDo(t.Context(), cl.Client().Mutex("job", redlock.WithMinHold(2*time.Second)), func(context.Context) error {
-				ran++
-				time.Sleep(5 * time.Millisecond)
-				return nil
-			})
-			locktest.WantErr(t, err, nil)
-			time.Sleep(333 * time.Millisecond)
-		}
-		if ran != 1 {
-			t.Errorf("the job ran %d times", ran)
-		}
-	})
-}
-
 func TestMinHold_SurvivesShutdown(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()

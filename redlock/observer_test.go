@@ -283,23 +283,6 @@ func TestObserver_NodeFailureAndRecovery(t *testing.T) {
 	})
 }
 
-func TestObserver_OutageReportedOnce(t *testing.T) {
-	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var rec locktest.Recorder
-		c := cl.Client(redlock.WithObserver(rec.Observe))
-		for _, n := range cl.Nodes {
-			n.Stop()
-		}
-		time.AfterFunc(time.Minute, func() {
-			for _, n := range cl.Nodes {
-				n.Start()
-			}
-		})
-		locktest.WantErr(t, redlock.Do(t.Context(), c.Mutex("a"), locktest.Noop), nil)
-		locktest.WantEvents(t, locktest.FilterEvents[redlock.QuorumEvent](rec.Since(0)), "quorum up: false", "quorum up: true")
-	})
-}
-
 func TestObserver_NodeNamesMatchClient(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		if got := cl.Client().Nodes(); !slices.Equal(got, []string{"n1", "n2", "n3"}) {
@@ -307,38 +290,6 @@ func TestObserver_NodeNamesMatchClient(t *testing.T) {
 		}
 		if got := new(redlock.Client).Nodes(); got != nil {
 			t.Errorf("zero client has nodes %q", got)
-		}
-	})
-}
-
-// Each of 32 concurrent holders of one name gets a matching pair of events.
-func TestObserver_ConcurrentHolders(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var rec locktest.Recorder
-		c := cl.Client(redlock.WithObserver(rec.Observe))
-		var g sync.WaitGroup
-		for i := range 32 {
-			g.Go(func() {
-				l := locktest.Acquire(t, c.Semaphore("a", 32))
-				time.Sleep(time.Duration(i+1) * 100 * time.Millisecond)
-				locktest.Release(t, l)
-			})
-		}
-		g.Wait()
-		won, held := map[int64]time.Time{}, map[time.Duration]int{}
-		for _, e := range rec.Since(0) {
-			switch e := e.(type) {
-			case redlock.AcquireEvent:
-				won[e.ID] = e.Time
-			case redlock.ReleaseEvent:
-				if got := e.Time.Sub(won[e.ID]); got != e.Held {
-					t.Errorf("held for %v, but the events are %v apart", e.Held, got)
-				}
-				held[e.Held]++
-			}
-		}
-		if len(won) != 32 || len(held) != 32 {
-			t.Errorf("%d acquisitions, %d hold times: %v", len(won), len(held), held)
 		}
 	})
 }

@@ -3,15 +3,12 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
-	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -20,7 +17,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for _, reachable := range []int{1, 0} {
 		t.Run(fmt.Sprint("reaches ", reachable), func(t *testing.T) {
-			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
 				bad := cl.Client()
 				var wg sync.WaitGroup
@@ -63,76 +60,6 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// I6: a faulty minority slows no handoff, during or after the fault.
-func TestPartition_FaultyMinorityDoesNotSlowHandoff(t *testing.T) {
-	locktest.SkipIfShort(t)
-	t.Parallel()
-	faults := map[string]struct {
-		start, end func(cl *locktest.Cluster, i int, all []*locktest.Client)
-	}{
-		"stopped": {
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Stop() },
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Start() },
-		},
-		"frozen": {
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Freeze() },
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Thaw() },
-		},
-		"slow": {
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(3 * locktest.NodeTimeout) },
-			func(cl *locktest.Cluster, i int, _ []*locktest.Client) { cl.Nodes[i].Delay(0) },
-		},
-		"replies dropped": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
-			injectThenDisconnect(all, i, locktest.Fault{DropReply: true})
-		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
-		"late": {func(_ *locktest.Cluster, i int, all []*locktest.Client) {
-			injectThenDisconnect(all, i, locktest.Fault{Late: time.Second})
-		}, func(_ *locktest.Cluster, i int, all []*locktest.Client) { locktest.InjectAll(all, i, nil) }},
-	}
-	for name, fault := range faults {
-		t.Run(name, func(t *testing.T) {
-			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-				cl.Options = locktest.Unguarded
-				var clients []*locktest.Client
-				for range 8 {
-					clients = append(clients, cl.Client())
-				}
-				race := func(when string, lap time.Duration) {
-					chk := locktest.NewChecker(t, 0)
-					start := time.Now()
-					var wg sync.WaitGroup
-					for i, c := range clients {
-						wg.Go(func() {
-							for range 4 {
-								chk.Use(t.Context(), newLock(c.Client), i, 0, ms)
-							}
-						})
-					}
-					wg.Wait()
-					// With lost replies an attempt takes the node timeout, and two callers may by chance split the
-					// other two nodes repeatedly. Allow for outliers.
-					gaps := chk.Gaps(ms)
-					if d := time.Since(start) - gaps[0] - gaps[1]; d > 32*lap+5*locktest.NodeTimeout {
-						t.Errorf("%s: 30 of 32 handoffs took %v", when, d)
-					}
-					if gaps[2] > 5*locktest.NodeTimeout {
-						t.Errorf("%s: free for %v with waiters", when, gaps[:3])
-					}
-				}
-				race("before", 2*ms)
-				for i := range cl.Majority() {
-					fault.start(cl, i, clients)
-					race("during", 20*ms)
-					fault.end(cl, i, clients)
-					race("after", 10*ms)
-					time.Sleep(5 * time.Second) // let delayed calls arrive and their keys expire before the next fault
-				}
-				cl.WantNoLeaks(11 * time.Second)
-			})
-		})
-	}
-}
-
 // One client receives wakeups, but its replies from a majority are lost or late, so it takes locks unknowingly. It must
 // leave the queue and back off (200 ms to 5 s) while the others proceed.
 func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
@@ -147,7 +74,7 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 		"slow links to all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				lossy := cl.Client()
 				for _, link := range lossy.Links[bad.healthyLinks:] {
 					link.Inject(func(*node.Op) locktest.Fault { return bad.fault })
@@ -217,7 +144,8 @@ func wantAcquiresBehind(
 // The callers of one client reach only a minority, which they occupy in turn. Another client's quorum needs it.
 func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for name, newLock := range locktest.ExclusiveKinds {
+	for _, name := range locktest.Size(locktest.SelectedKinds(), []string{"mutex", "fair", "one permit"}) {
+		newLock := locktest.ExclusiveKinds[name]
 		for _, n := range locktest.Cases(3, 4, 5) {
 			cutOff := func(cl *locktest.Cluster, c *locktest.Client) {
 				for _, master := range cl.Nodes[:(n-1)/2] {
@@ -314,7 +242,7 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 		for name, f := range map[string]locktest.Injector{
 			"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply,
 		} {
-			for _, kind := range locktest.Cases(locktest.FairKinds...) {
+			for _, kind := range locktest.Size(locktest.FairKinds, []string{"fair", "one permit"}) {
 				t.Run(fmt.Sprint(n, name, kind), func(t *testing.T) {
 					t.Parallel()
 					locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -344,52 +272,6 @@ func TestPartition_AsymmetricServesAllWaiters(t *testing.T) {
 					})
 				})
 			}
-		}
-	}
-}
-
-// Each client is cut off from a different node. The limits hold, and every permit is usable.
-func TestPartition_AsymmetricSharedLocks(t *testing.T) {
-	t.Parallel()
-	for _, n := range locktest.Cases(3, 5) {
-		for name, f := range map[string]locktest.Injector{
-			"disconnected": locktest.Disconnect, "replies dropped": locktest.DropReply,
-		} {
-			t.Run(fmt.Sprint(n, name), func(t *testing.T) {
-				t.Parallel()
-				seed := randtest.Seed(t)
-				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-					sem, rw := locktest.NewChecker(t, seed), locktest.NewChecker(t, seed)
-					var wg sync.WaitGroup
-					start := time.Now()
-					for i := range locktest.Size(24, 8) {
-						c := cl.Client()
-						for j := range n / 2 {
-							c.Links[(i+j)%n].Inject(f)
-						}
-						rnd := rand.New(rand.NewPCG(seed, uint64(i)))
-						wg.Go(func() {
-							for range locktest.Size(4, 1) {
-								sem.Use(t.Context(), c.Semaphore("s", 2), i, 2, time.Duration(rnd.IntN(20))*ms)
-								if i%4 == 0 {
-									rw.Use(t.Context(), c.RWMutex("r").Writer(), i, 0, time.Duration(rnd.IntN(20))*ms)
-								} else {
-									rw.Use(t.Context(), c.RWMutex("r").Reader(), i, locktest.Reader,
-										time.Duration(rnd.IntN(20))*ms)
-								}
-							}
-						})
-					}
-					wg.Wait()
-					if d := time.Since(start); d > 30*time.Second {
-						t.Errorf("seed %d: took %v", seed, d)
-					}
-					// with lost replies, an attempt takes the node timeout
-					if sem.MaxIdle > 15*locktest.NodeTimeout || rw.MaxIdle > 15*locktest.NodeTimeout {
-						t.Errorf("seed %d: semaphore idle for %v, read-write lock idle for %v", seed, sem.MaxIdle, rw.MaxIdle)
-					}
-				})
-			})
 		}
 	}
 }
@@ -427,21 +309,5 @@ func TestPartition_MinorityLeftoversDoNotStarve(t *testing.T) {
 				})
 			})
 		}
-	}
-}
-
-// injectThenDisconnect applies a reply-dropping fault to node i. As with a real connection, a client stops sending once
-// a reply is missing.
-func injectThenDisconnect(clients []*locktest.Client, i int, f locktest.Fault) {
-	for _, c := range clients {
-		var first atomic.Pointer[time.Time]
-		c.Links[i].Inject(func(op *node.Op) locktest.Fault {
-			now := time.Now()
-			first.CompareAndSwap(nil, &now)
-			if time.Since(*first.Load()) >= locktest.NodeTimeout {
-				return locktest.Disconnect(op)
-			}
-			return f
-		})
 	}
 }

@@ -27,7 +27,7 @@ func TestRandomFaults_RealMasters(t *testing.T) {
 			t.Parallel()
 			soak := os.Getenv("REDLOCK_SOAK")
 			if soak == "" {
-				contend(t, p, 3*time.Second, 4)
+				contend(t, p, locktest.Size(3*time.Second, 1500*ms), 4)
 				return
 			}
 			d, err := time.ParseDuration(soak)

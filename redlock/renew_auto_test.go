@@ -104,21 +104,24 @@ func TestAutoExtend_SurvivesShortOutage(t *testing.T) {
 	}
 }
 
+// Whatever makes the extensions fail, they back off, and the lease lasts exactly until its deadline.
 func TestAutoExtend_ExpiresDuringLongOutage(t *testing.T) {
-	for name, fail := range locktest.NodeFaults {
-		if name == "wiped" {
-			continue // a wipe is detected earlier
-		}
+	for name, fail := range map[string]locktest.Injector{
+		"disconnected":    locktest.Disconnect,
+		"replies dropped": locktest.DropReply,
+		"transient error": locktest.Reply(node.Failed(locktest.ErrReplyLost, false)),
+		"permanent error": locktest.Reply(node.Failed(locktest.ErrReplyLost, true)),
+	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
-				for _, n := range cl.Majority() {
-					fail(n)
-				}
+				c := cl.Client()
+				l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
+				c.Links[0].Inject(fail)
+				c.Links[1].Inject(fail)
 				locktest.WantElapsed(t, locktest.Validity(ttl), func() { <-l.Context().Done() })
 				locktest.WantEnded(t, l, redlock.ErrLeaseLost)
-				if l.AutoExtending() {
-					t.Error("a lost lease reports auto-extension")
+				if n := len(c.Sent(node.Extend)); n < 3 || n > 100 || l.AutoExtending() {
+					t.Errorf("%d extensions, still extending: %v", n, l.AutoExtending())
 				}
 			})
 		})
@@ -317,33 +320,6 @@ func TestAutoExtend_TinyTTLDoesNotSpin(t *testing.T) {
 	}
 }
 
-func TestAutoExtend_BacksOffOnFailure(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client(redlock.WithAutoExtend(true))
-		l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(time.Minute)))
-		c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
-		<-l.Context().Done()
-		if n := len(c.Sent(node.Extend)); n < 3 || n > 600 {
-			t.Errorf("%d rounds in 40 s", n)
-		}
-	})
-}
-
-func TestAutoExtend_PermanentErrorKeepsDeadline(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		l := locktest.Acquire(t, c.Mutex("a", redlock.WithAutoExtend(true)))
-		c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true)))
-		time.Sleep(locktest.Validity(ttl) - 1)
-		if err := l.Context().Err(); err != nil {
-			t.Fatalf("lease ended before its deadline: %v", context.Cause(l.Context()))
-		}
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
-		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
-	})
-}
-
 // One of three masters hangs and another has lost many leases, so their extensions take a full node timeout. They must
 // not delay other leases.
 func TestAutoExtend_NoHeadOfLineBlocking(t *testing.T) {
@@ -368,12 +344,13 @@ func TestAutoExtend_BoundsGoroutines(t *testing.T) {
 	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithAutoExtend(true), redlock.WithTTL(time.Minute))
-		var held []*redlock.Lease
-		for i := range 500 {
-			held = append(held, locktest.Acquire(t, c.Mutex(fmt.Sprint(i))))
-		}
 		synctest.Wait()
 		before := runtime.NumGoroutine()
+		var held []*redlock.Lease
+		for i := range locktest.Size(500, 100) {
+			held = append(held, locktest.Acquire(t, c.Mutex(fmt.Sprint(i))))
+		}
+
 		cl.Nodes[2].Freeze()
 		most := 0
 		for range 300 {

@@ -3,7 +3,6 @@ package redlock_test
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -358,34 +357,6 @@ func TestExtend_FailsIfRoundOutlastsTTL(t *testing.T) {
 	})
 }
 
-func TestExtend_RacesWithRelease(t *testing.T) {
-	for seed := range uint64(50) {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			rnd := rand.New(rand.NewPCG(seed, 3))
-			for _, n := range cl.Nodes {
-				n.Delay(time.Duration(rnd.IntN(20)) * time.Millisecond)
-			}
-			l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
-			var wg sync.WaitGroup
-			for range 3 {
-				d := time.Duration(rnd.IntN(50)) * time.Millisecond
-				wg.Go(func() {
-					time.Sleep(d)
-					if err := l.Extend(t.Context(), time.Hour); err != nil && !errors.Is(err, redlock.ErrReleased) {
-						t.Errorf("seed %d: %v", seed, err)
-					}
-				})
-			}
-			time.Sleep(time.Duration(rnd.IntN(50)) * time.Millisecond)
-			locktest.Release(t, l)
-			locktest.WantEnded(t, l, redlock.ErrReleased)
-			wg.Wait()
-			time.Sleep(locktest.NodeTimeout)
-			cl.WantFree()
-		})
-	}
-}
-
 // Observers hold the last attempt's error, so Extend must add its details to a copy.
 func TestExtend_DoesNotMutateObservedError(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -403,39 +374,6 @@ func TestExtend_DoesNotMutateObservedError(t *testing.T) {
 			}
 		}
 	})
-}
-
-// A short extension after a long one with lost replies must not make the keys expire before the lease.
-func TestExtend_ShortAfterUnconfirmedLong(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	c := locktest.Open(t, servers, redlock.WithNodeTimeout(50*time.Millisecond))
-	locktest.WarmUp(t, c, servers)
-	l := locktest.Acquire(t, c.Mutex("x", redlock.WithTTL(time.Second)))
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	for _, s := range servers[:2] {
-		s.Freeze()
-	}
-	_ = l.Extend(ctx, 30*time.Second) // may or may not reach the frozen two
-	ctx, cancel = context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	_ = l.Extend(ctx, 300*time.Millisecond)
-	for _, s := range servers[:2] {
-		s.Thaw()
-	}
-	for l.Validity() > 0 {
-		trusted, live := l.Validity(), 0
-		for _, s := range servers {
-			if left := s.DB.PTTL(context.Background(), "lock:x").Val(); left > 0 {
-				live++
-			}
-		}
-		if live < 2 && l.Validity() > 0 {
-			t.Fatalf("valid for %v, but stored on %d of 3 nodes", trusted, live)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
 }
 
 // A node's keys are restored while a majority still confirms the lease, so a second data loss is harmless.

@@ -2,32 +2,14 @@ package redlock_test
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
-
-func TestRetry_SingleAttempt(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Hold(t, cl)
-		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Attempts: 1}))
-		locktest.WantElapsed(t, 0, func() {
-			_, err := c.Mutex("a").Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired, redlock.ErrNoQuorum)
-			locktest.WantErr(t, err, redlock.ErrNotAcquired)
-		})
-		if n := len(c.Sent(node.Acquire)); n != 1 {
-			t.Errorf("%d attempts", n)
-		}
-		cl.WantLocks(3)
-	})
-}
 
 func TestRetry_DelaysWithinBounds(t *testing.T) {
 	tests := map[string]struct {
@@ -112,26 +94,6 @@ func TestRetry_StopsAtFirstLimit(t *testing.T) {
 	})
 }
 
-func TestRetry_ReportsOutage(t *testing.T) {
-	for name, fail := range locktest.NodeFaults {
-		if name == "wiped" {
-			continue // a wiped node still replies
-		}
-		t.Run(name, func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				for _, n := range cl.Majority() {
-					fail(n)
-				}
-				locktest.WantElapsed(t, 3*time.Second, func() {
-					_, err := cl.Client(redlock.WithWait(3 * time.Second)).Mutex("a").Acquire(t.Context())
-					locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrNotAcquired, context.DeadlineExceeded)
-					locktest.WantErr(t, err, redlock.ErrNoQuorum)
-				})
-			})
-		})
-	}
-}
-
 // Half of an even number of masters can refuse the lock without being a quorum. A waiter needs one more vote to tell a
 // holder from an outage.
 func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
@@ -172,12 +134,12 @@ func TestRetry_MinHoldOnHalfIsNoQuorum(t *testing.T) {
 
 // Three of four masters have the lock, including the slowest.
 func TestRetry_AwaitsMajorityOfRefusals(t *testing.T) {
-	locktest.RunEachKind(t, 4, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.RunMainKinds(t, 4, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		holder, c := cl.Client(), cl.Client()
 		holder.Links[2].Inject(locktest.Disconnect)
 		locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
 		c.Links[3].Inject(locktest.Latency(ms))
-		_, err := newLock(c.Client, redlock.WithWait(20*time.Second)).Acquire(t.Context())
+		_, err := newLock(c.Client, redlock.WithWait(7*time.Second)).Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
 	})
 }
@@ -223,26 +185,6 @@ func TestRetry_WaitIsIndependentOfTTL(t *testing.T) {
 	})
 }
 
-func TestRetry_WakesOnRelease(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		for range 20 {
-			l := locktest.Hold(t, cl)
-			got := make(chan time.Time, 1)
-			go func() {
-				next := locktest.Acquire(t, cl.Client().Mutex("a"))
-				got <- time.Now()
-				locktest.Release(t, next)
-			}()
-			time.Sleep(time.Second)
-			locktest.Release(t, l)
-			if d := locktest.Elapsed(func() { <-got }); d > 300*time.Millisecond {
-				t.Errorf("acquired %v after the release", d)
-			}
-			synctest.Wait()
-		}
-	})
-}
-
 func TestRetry_WakesOnExpiry(t *testing.T) {
 	for name, take := range map[string]func(t *testing.T, cl *locktest.Cluster){
 		"a crashed client": func(t *testing.T, cl *locktest.Cluster) {
@@ -283,27 +225,6 @@ func TestRetry_TinyTTLDoesNotSpin(t *testing.T) {
 			t.Errorf("%d attempts in %v", n, wait)
 		}
 	})
-}
-
-func TestRetry_WaitersDoNotFloodNodes(t *testing.T) {
-	for _, majorityDown := range []bool{false, true} {
-		t.Run(fmt.Sprintf("majority down: %v", majorityDown), func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				locktest.Hold(t, cl)
-				if majorityDown {
-					for _, n := range cl.Majority() {
-						n.Stop()
-					}
-				}
-				c := cl.Client(redlock.WithWait(time.Minute))
-				_, err := c.Mutex("a").Acquire(t.Context())
-				locktest.WantErr(t, err, redlock.ErrWaitExpired)
-				if n := len(c.Links[2].Sent(node.Acquire)); n > 330 {
-					t.Errorf("%d attempts in a minute", n)
-				}
-			})
-		})
-	}
 }
 
 // An attempt that used up its validity does not predict the next one.

@@ -19,7 +19,7 @@ func TestRWMutex_FIFO(t *testing.T) {
 	t.Parallel()
 	waiters := locktest.Size(100, 20)
 	for _, n := range locktest.Cases(3, 5) {
-		for _, down := range locktest.Cases(0, n/2) {
+		for _, down := range []int{0, n / 2} {
 			t.Run(fmt.Sprint(n, " nodes ", down, " down"), func(t *testing.T) {
 				seed := randtest.Seed(t)
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -95,7 +95,7 @@ func TestRWMutex_WriterDoesNotStarve(t *testing.T) {
 				time.Sleep(2 * ms)
 			}
 			c := cl.Client()
-			for range locktest.Size(5, 1) {
+			for range locktest.Size(5, 2) {
 				start := time.Now()
 				l := locktest.Acquire(t, c.RWMutex("a").Writer())
 				if d := time.Since(start); d > 160*ms {
@@ -121,7 +121,7 @@ func TestRWMutex_CanceledWriterKeepsOthersQueued(t *testing.T) {
 		"closed":   func(c *locktest.Client, _ func()) { _ = c.Close() },
 		"dead":     func(c *locktest.Client, _ func()) { c.Inject(locktest.Disconnect) },
 	} {
-		for first := range locktest.Size(2, 1) {
+		for first := range 2 {
 			t.Run(fmt.Sprint(name, first), func(t *testing.T) {
 				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 					reader := locktest.Acquire(t, cl.Client().RWMutex("a", redlock.WithTTL(time.Hour)).Reader())
@@ -286,21 +286,10 @@ func TestDowngrade_RequiresWriteLease(t *testing.T) {
 		if err := rw.Downgrade(t.Context(), l); err != nil {
 			t.Fatal(err)
 		}
+		locktest.WantErr(t, rw.Downgrade(t.Context(), l), redlock.ErrInvalid) // it is a read lease now
 		locktest.Release(t, l)
 		if err := rw.Downgrade(t.Context(), l); err == nil {
 			t.Error("a released lease was downgraded")
 		}
-	})
-}
-
-// A downgraded lease is no longer a write lease.
-func TestDowngrade_RejectsSecondCall(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		rw := cl.Client().RWMutex("a")
-		l := locktest.Acquire(t, rw.Writer())
-		if err := rw.Downgrade(t.Context(), l); err != nil {
-			t.Fatal(err)
-		}
-		locktest.WantErr(t, rw.Downgrade(t.Context(), l), redlock.ErrInvalid)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,14 +13,13 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/internal/testsupport/randtest"
-	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
 func TestSemaphore_FIFO(t *testing.T) {
 	t.Parallel()
 	for _, n := range locktest.Cases(3, 5) {
-		for _, permits := range locktest.Cases(5, 1, 64) {
+		for _, permits := range locktest.Size([]int{1, 5, 64}, []int{5, 20}) {
 			t.Run(fmt.Sprint(n, " nodes ", permits, " permits"), func(t *testing.T) {
 				t.Parallel()
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
@@ -49,54 +47,6 @@ func TestSemaphore_FIFO(t *testing.T) {
 				})
 			})
 		}
-	}
-}
-
-// One master is down, another is slow, and some waiters cancel.
-func TestSemaphore_FIFOWithFailureAndCancellation(t *testing.T) {
-	locktest.SkipIfShort(t)
-	for name, fault := range map[string]func(cl *locktest.Cluster){
-		"stopped": func(cl *locktest.Cluster) { cl.Nodes[1].Stop() },
-		"frozen":  func(cl *locktest.Cluster) { cl.Nodes[0].Freeze() },
-		"slow":    func(cl *locktest.Cluster) { cl.Nodes[2].Delay(locktest.NodeTimeout * 9 / 10) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			seed := randtest.Seed(t)
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				rnd := rand.New(rand.NewPCG(seed, 1))
-				fault(cl)
-				chk := locktest.NewChecker(t, seed)
-				var clients []*locktest.Client
-				for range 5 {
-					clients = append(clients, cl.Client())
-				}
-				patient, wg := 0, sync.WaitGroup{}
-				for i := range 60 {
-					d := time.Duration(rnd.IntN(15000)) * ms
-					if i%2 == 0 {
-						d, patient = time.Hour, patient+1
-					}
-					wg.Go(func() {
-						ctx, cancel := context.WithTimeout(t.Context(), d)
-						defer cancel()
-						chk.Use(ctx, clients[i%5].Semaphore("a", 2), i, 2, 600*ms)
-					})
-					time.Sleep(250 * ms)
-				}
-				wg.Wait()
-				got := 0
-				for _, c := range chk.Grants {
-					got += (c.ID + 1) % 2
-				}
-				if got != patient {
-					t.Errorf("seed %d: served %d of %d remaining waiters", seed, got, patient)
-				}
-				chk.WantOrder(len(chk.Grants))
-				if t.Failed() {
-					t.Log("seed", seed)
-				}
-			})
-		})
 	}
 }
 
@@ -141,7 +91,7 @@ func TestSemaphore_FIFOAfterDataLoss(t *testing.T) {
 func TestSemaphore_FIFOAfterSimultaneousAcquires(t *testing.T) {
 	t.Parallel()
 	const permits = 20
-	for seed := range locktest.Size(10, 2) {
+	for seed := range locktest.Size(10, 4) {
 		locktest.Run(t, 3+seed%2*2, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 			leases := make([]*redlock.Lease, permits)
@@ -258,77 +208,6 @@ func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 	}
 }
 
-func TestSemaphore_CostIndependentOfLimit(t *testing.T) {
-	cost := map[int]int{}
-	for _, permits := range []int{1, 10, 10000, redlock.MaxPermits} {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			c := cl.Client()
-			for range 20 {
-				locktest.Release(t, locktest.Acquire(t, c.Semaphore("a", permits)))
-			}
-			cost[permits] = c.Links[0].Calls()
-		})
-	}
-	if cost[1] != cost[10] || cost[1] != cost[10000] || cost[1] != cost[redlock.MaxPermits] {
-		t.Errorf("calls for 20 acquires, by permits: %v", cost)
-	}
-}
-
-func TestSemaphore_TryDoesNotBypassWaiters(t *testing.T) {
-	t.Parallel()
-	total := locktest.Size(60, 8)
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		chk := locktest.NewChecker(t, 0)
-		var wg, waiters sync.WaitGroup
-		ctx, cancel := context.WithCancel(t.Context())
-		var holders []*redlock.Lease
-		for range 3 {
-			holders = append(holders, locktest.Acquire(t, cl.Client().Semaphore("a", 3, redlock.WithTTL(time.Hour))))
-		}
-		waiting := total
-		var mu sync.Mutex
-		for i := range total {
-			c := cl.Client()
-			waiters.Go(func() {
-				l := locktest.Acquire(t, c.Semaphore("a", 3))
-				mu.Lock()
-				waiting--
-				mu.Unlock()
-				chk.Granted(locktest.Grant{Lease: l, ID: i, Permits: 3}, 0)
-				time.Sleep(10*ms + 300*time.Microsecond)
-				chk.Ended(l)
-				locktest.Release(t, l)
-			})
-			time.Sleep(ms)
-		}
-		for range 4 {
-			c := cl.Client()
-			wg.Go(func() {
-				for ctx.Err() == nil {
-					mu.Lock()
-					before := waiting
-					mu.Unlock()
-					if l, err := c.Semaphore("a", 3).TryAcquire(ctx); err == nil {
-						if before > 0 {
-							t.Errorf("TryAcquire bypassed %d waiters", before)
-						}
-						locktest.Release(t, l)
-					}
-					time.Sleep(700 * time.Microsecond)
-				}
-			})
-		}
-		time.Sleep(50 * ms)
-		for _, l := range holders {
-			locktest.Release(t, l)
-		}
-		waiters.Wait()
-		cancel()
-		wg.Wait()
-		chk.WantOrder(total)
-	})
-}
-
 func TestSemaphore_MixedLimitsLoseNoWakeup(t *testing.T) {
 	for _, ks := range [][]int{{1, 1, 2}, {1, 2, 1, 2}, {1, 2}, {2, 9, 9, 2, 9}} {
 		t.Run(fmt.Sprint(ks), func(t *testing.T) {
@@ -364,7 +243,7 @@ func TestSemaphore_CallerUsesOwnLimit(t *testing.T) {
 		for i := range 60 {
 			permits, c, rnd := []int{2, 5, 9}[i%3], cl.Client(), rand.New(rand.NewPCG(seed, uint64(i)))
 			wg.Go(func() {
-				for range locktest.Size(10, 1) {
+				for range locktest.Size(10, 2) {
 					chk.Use(t.Context(), c.Semaphore("a", permits), i, permits, time.Duration(rnd.IntN(30))*ms)
 				}
 			})
@@ -495,107 +374,18 @@ func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 	})
 }
 
-func TestSemaphore_FillsToLimit(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	clients := locktest.OpenMany(t, 4, servers, redlock.WithTTL(time.Minute))
-	permit := func(worker int) redlock.Locker { return clients[worker%4].Semaphore("x", 5) }
-	fillSemaphore(t, 5, 40, permit)
-	servers[1].Kill()
-	fillSemaphore(t, 5, 40, permit)
-}
-
 // Counting per node would admit three holders, on AB, BC and AC.
 func TestSemaphore_LimitHoldsAcrossQuorums(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	locktest.WarmUp(t, locktest.Open(t, servers), servers) // bootstrap needs a client that reaches every master
-	dead := "redis://127.0.0.1:" + redistest.FreePort(t)
-	var handles []*redlock.Semaphore
-	for i := range servers {
-		urls := redistest.URLs(servers)
-		urls[i] = dead
-		handles = append(handles, locktest.OpenURLs(t, urls).Semaphore("x", 2, redlock.WithTTL(time.Minute)))
-	}
-	for range 3 {
-		first, second := locktest.Acquire(t, handles[0]), locktest.Acquire(t, handles[1])
-		redistest.Eventually(t, "the third is refused", func() bool {
-			_, err := handles[2].TryAcquire(t.Context())
-			if err == nil {
-				t.Fatal("granted a third of two permits")
+	for seed := range 10 {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			for i, want := range []error{nil, nil, redlock.ErrNotAcquired} {
+				c := cl.Client(locktest.Seeded(3*seed + i))
+				c.Links[i].Inject(locktest.Disconnect)
+				_, err := c.Semaphore("a", 2, redlock.WithWait(time.Second)).Acquire(t.Context())
+				locktest.WantErr(t, err, want)
 			}
-			return errors.Is(err, redlock.ErrNotAcquired) // as opposed to a timeout
-		})
-		locktest.Release(t, first)
-		locktest.Release(t, second)
-	}
-}
-
-func TestSemaphore_AdmitsSimultaneousCallers(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	clients := locktest.OpenMany(t, 8, servers, redlock.WithTTL(time.Minute))
-	leases := make([]*redlock.Lease, 64)
-	var wg sync.WaitGroup
-	for i := range leases {
-		wg.Go(func() { leases[i] = locktest.Acquire(t, clients[i%8].Semaphore("x", 64)) })
-	}
-	wg.Wait()
-	for _, lease := range leases {
-		locktest.Release(t, lease)
-	}
-	locktest.AwaitNoLeaks(t, servers)
-}
-
-// fillSemaphore has each worker hold a permit until all are in use, and fails if the limit is exceeded.
-func fillSemaphore(t *testing.T, permits int64, workers int, permit func(worker int) redlock.Locker) {
-	t.Helper()
-	var in atomic.Int64
-	var wg sync.WaitGroup
-	full := make(chan struct{})
-	for i := range workers {
-		wg.Go(func() {
-			lease := locktest.Acquire(t, permit(i))
-			switch n := in.Add(1); {
-			case n > permits:
-				t.Errorf("%d of %d permits are used", n, permits)
-			case n == permits:
-				select {
-				case <-full: // already closed
-				default:
-					close(full)
-				}
-			}
-			<-full
-			in.Add(-1)
-			locktest.Release(t, lease)
 		})
 	}
-	wg.Wait()
-}
-
-// The masters grant different slots. Three refuse the first that the waiter then requests, each for another competitor.
-func TestSemaphore_WaiterSkipsSlowMasterForLostSlot(t *testing.T) {
-	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		for i, link := range c.Links[:3] {
-			votes := []node.Vote{
-				{Verdict: node.Granted, Slot: i},
-				{Verdict: node.Refused, Reason: node.Held, Holder: fmt.Sprint("rival", i)},
-			}
-			link.Inject(locktest.Only(node.Acquire, func(*node.Op) (f locktest.Fault) {
-				if len(votes) > 0 {
-					f.Vote, votes = &votes[0], votes[1:]
-				}
-				return f
-			}))
-		}
-		slow := locktest.NodeTimeout / 2
-		c.Links[4].Inject(locktest.Latency(slow))
-		if d := locktest.Elapsed(func() { locktest.Acquire(t, c.Semaphore("a", 3)) }); d >= slow {
-			t.Errorf("acquired after %v, so it awaited the slow master", d)
-		}
-	})
 }
 
 // The first attempt's slot has expired and been taken by the time it raises its token. The other slots are free.

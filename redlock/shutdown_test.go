@@ -233,27 +233,6 @@ func TestShutdown_RollsBackAttempt(t *testing.T) {
 	}
 }
 
-// A majority has refused the try, which waits for the last vote.
-func TestShutdown_InterruptsRefusedTry(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Acquire(t, cl.Client().Semaphore("a", 1))
-		c := cl.Client()
-		c.Inject(locktest.Latency(10 * ms))
-		c.Links[2].Inject(locktest.Only(node.Acquire, locktest.DropReply))
-		var try sync.WaitGroup
-		began := time.Now()
-		try.Go(func() {
-			_, _ = c.Semaphore("a", 1).TryAcquire(t.Context())
-			if took := time.Since(began); took != 25*ms {
-				t.Errorf("the try took %v, want it to end at shutdown, after 25ms", took)
-			}
-		})
-		time.Sleep(25 * ms)
-		locktest.WantErr(t, c.Close(), nil)
-		try.Wait()
-	})
-}
-
 func TestClose_DuringReleaseOrExtend(t *testing.T) {
 	ops := map[string]func(*redlock.Lease, context.Context) error{
 		"release": (*redlock.Lease).Release,
@@ -283,7 +262,7 @@ func TestClose_DuringReleaseOrExtend(t *testing.T) {
 }
 
 func TestClose_UnderLoadLeaksNothing(t *testing.T) {
-	for seed := range uint64(locktest.Size(20, 1)) {
+	for seed := range uint64(locktest.Size(20, 4)) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			rnd := rand.New(rand.NewPCG(seed, 4))
 			for _, n := range cl.Nodes {

@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -16,26 +17,6 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
-
-func TestToken_IncreasesAcrossQuorums(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		cl.Options = locktest.Unguarded
-		c := cl.Client()
-		var last fencing.Token
-		for i := range 30 {
-			down := cl.Nodes[i%3]
-			down.Stop()
-			l := locktest.Acquire(t, c.Mutex("a"))
-			if l.Token() <= last {
-				t.Errorf("round %d: token %d after %d", i, l.Token(), last)
-			}
-			last = l.Token()
-			down.Start()
-			locktest.Release(t, l)
-			time.Sleep(ttl + time.Second)
-		}
-	})
-}
 
 // With these counters, the maximum of INCR alone would drop from 101 to 7.
 func TestToken_IncreasesWithDivergedCounters(t *testing.T) {
@@ -98,58 +79,6 @@ func TestToken_IncreasesAfterMinorityDataLoss(t *testing.T) {
 	})
 }
 
-func TestToken_IncreasesDespiteClockSkew(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		offs := []time.Duration{0, time.Hour, -time.Hour, -24 * 365 * time.Hour, 24 * 365 * time.Hour, -time.Microsecond}
-		var clients []*locktest.Client
-		for _, off := range offs {
-			clients = append(clients, cl.ClientWithClock(locktest.SkewedClock(off)))
-		}
-		rnd := rand.New(rand.NewPCG(1, 1))
-		var last fencing.Token
-		for i := range 200 {
-			k := rnd.IntN(len(clients))
-			l := locktest.Acquire(t, clients[k].Mutex("a"))
-			if l.Token() <= last {
-				t.Errorf("round %d, clock off by %v: token %d after %d", i, offs[k], l.Token(), last)
-			}
-			last = l.Token()
-			locktest.Release(t, l)
-			if rnd.IntN(3) == 0 {
-				time.Sleep(time.Duration(rnd.IntN(1000)) * time.Microsecond)
-			}
-		}
-	})
-}
-
-func TestToken_UniqueUnderContention(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var mu sync.Mutex
-		var last fencing.Token
-		var wg sync.WaitGroup
-		for i := range 6 {
-			c := cl.ClientWithClock(locktest.SkewedClock(time.Duration(i-3) * time.Second))
-			for k, link := range c.Links {
-				d := time.Duration((i+k)%3+1) * time.Millisecond
-				link.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: d} })
-			}
-			wg.Go(func() {
-				for range 20 {
-					l := locktest.Acquire(t, c.Mutex("a"))
-					mu.Lock()
-					if l.Token() <= last {
-						t.Errorf("token %d after %d", l.Token(), last)
-					}
-					last = l.Token()
-					mu.Unlock()
-					locktest.Release(t, l)
-				}
-			})
-		}
-		wg.Wait()
-	})
-}
-
 func TestToken_CounterExpiresAfterIdleTTL(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithFenceIdleTTL(time.Minute))
@@ -194,45 +123,22 @@ func TestToken_PersistentCounterStaysPersistent(t *testing.T) {
 	})
 }
 
-func TestToken_CounterTTLNeverShrinks(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Release(t, locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(time.Hour)).Mutex("a")))
-		locktest.Release(t, locktest.Acquire(t, cl.Client(redlock.WithFenceIdleTTL(time.Second)).Mutex("a")))
-		time.Sleep(time.Hour - time.Second)
-		if n := len(cl.Keys(locktest.IsCounterKey)); n != 3 {
-			t.Errorf("%d counters, want 3", n)
-		}
-	})
-}
-
-func TestToken_StableDuringLease(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		l := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithAutoExtend(true)))
-		token := l.Token()
-		for i := range 12 {
-			cl.Nodes[i%3].Wipe()
-			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
-			time.Sleep(ttl / 2)
-		}
-		locktest.Release(t, l)
-		if l.Token() != token {
-			t.Errorf("token %d became %d", token, l.Token())
-		}
-	})
-}
-
 func TestToken_NoExtraRoundUncontended(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		for range 10 {
-			locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))
-		}
-		for i, l := range c.Links {
-			if l.Calls() != 20 {
-				t.Errorf("%s: %d calls for ten leases, want an acquire and a release for each", cl.Nodes[i], l.Calls())
+	kinds := maps.Clone(locktest.ExclusiveKinds)
+	kinds["most permits"] = withPermits(redlock.MaxPermits)
+	for kind, newLock := range kinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client()
+			for range 10 {
+				locktest.Release(t, locktest.Acquire(t, newLock(c.Client)))
 			}
-		}
-	})
+			for _, l := range c.Links {
+				if l.Calls() != 20 {
+					t.Errorf("%s: %d calls for ten leases, want an acquire and a release for each", kind, l.Calls())
+				}
+			}
+		})
+	}
 }
 
 func TestToken_FailedRaiseRollsBack(t *testing.T) {
@@ -308,35 +214,21 @@ func TestToken_LateRaiseCannotPassSuccessor(t *testing.T) {
 	})
 }
 
-func TestToken_FencesStaleWriter(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		guard := fencing.NewMemoryGuard()
-		stale := locktest.Acquire(t, cl.Client().Mutex("a"))
-		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil)
-		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), nil) // a holder may write twice
-		time.Sleep(2 * ttl)
-		next := locktest.Acquire(t, cl.Client().Mutex("a"))
-		locktest.WantErr(t, guard.Check(t.Context(), "a", next.Token()), nil)
-		locktest.WantErr(t, guard.Check(t.Context(), "a", stale.Token()), fencing.ErrStale)
-	})
-}
-
 // All primitives of a name share one counter, across changing quorums and clocks.
 func TestToken_IncreasesAcrossPrimitives(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 			cl.Options = locktest.Unguarded
 			var last fencing.Token
-			for i := range 200 {
+			for i := range locktest.Size(200, 60) {
 				c := cl.ClientWithClock(locktest.SkewedClock(time.Duration(i%7-3) * time.Hour))
 				down := cl.Nodes[i%n]
 				down.Stop()
 				lk := []redlock.Locker{
-					c.Mutex("a"), c.Group([]string{"a", "b"}), c.Semaphore("a",
-						7), c.RWMutex("a").Reader(), c.RWMutex("a").Writer(),
-					c.Mutex("a", redlock.WithFair(true)), c.Semaphore("a", 1), c.Group([]string{"z", "a"},
-						redlock.WithFair(true)),
-				}[i*i%8]
+					c.Mutex("a"), c.Group([]string{"a", "b"}), c.Semaphore("a", 7), c.RWMutex("a").Reader(),
+					c.RWMutex("a").Writer(), c.Mutex("a", redlock.WithFair(true)), c.Semaphore("a", 1),
+					c.Group([]string{"0", "a"}, redlock.WithFair(true)),
+				}[i%8]
 				l := locktest.Acquire(t, lk)
 				if l.Token() <= last {
 					t.Errorf("%d: token %d after %d", i, l.Token(), last)

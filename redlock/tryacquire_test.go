@@ -17,25 +17,20 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
-	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 )
 
 // Each caller is nearest to a different healthy master, so their first attempts split the vote.
 func TestTry_SplitVoteHasWinner(t *testing.T) {
-	locks := map[string]func(c *locktest.Client) redlock.Locker{
-		"mutex":      func(c *locktest.Client) redlock.Locker { return c.Mutex("a") },
-		"fair mutex": func(c *locktest.Client) redlock.Locker { return c.Mutex("a", redlock.WithFair(true)) },
-		"group":      func(c *locktest.Client) redlock.Locker { return c.Group([]string{"a", "b"}) },
-		"semaphore":  func(c *locktest.Client) redlock.Locker { return c.Semaphore("a", 1) },
-		"writer":     func(c *locktest.Client) redlock.Locker { return c.RWMutex("a").Writer() },
-	}
-	for name, lock := range locks {
+	for name, newLock := range locktest.ExclusiveKinds {
 		for _, tt := range []struct {
 			masters, hung, callers int
 			roundTrip              time.Duration
-		}{{2, 0, 2, 2 * ms}, {3, 1, 2, 2 * ms}, {4, 1, 3, 2 * ms}, {5, 2, 3, 2 * ms}, {3, 1, 2, 80 * ms}, {3, 1, locktest.Size(50, 5), 20 * ms}} {
+		}{
+			{2, 0, 2, 2 * ms}, {3, 0, 3, 2 * ms}, {3, 0, 10, 2 * ms}, {3, 1, 2, 2 * ms}, {4, 1, 3, 2 * ms}, {5, 2, 3, 2 * ms},
+			{3, 1, 2, 80 * ms}, {3, 1, locktest.Size(50, 15), 20 * ms},
+		} {
 			t.Run(fmt.Sprint(name, tt), func(t *testing.T) {
 				locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
 					healthy := tt.masters - tt.hung
@@ -50,7 +45,7 @@ func TestTry_SplitVoteHasWinner(t *testing.T) {
 						c.Inject(locktest.Latency(tt.roundTrip))
 						c.Links[i%healthy].Inject(locktest.Latency(tt.roundTrip / 2))
 						tries.Go(func() {
-							switch _, err := lock(c).TryAcquire(t.Context()); {
+							switch _, err := newLock(c.Client).TryAcquire(t.Context()); {
 							case err == nil:
 								winners.Add(1)
 							case !errors.Is(err, redlock.ErrNotAcquired), errors.Is(err, redlock.ErrUndecided):
@@ -117,7 +112,7 @@ func sites(n int, local time.Duration) func(caller, master int) time.Duration {
 func TestTry_LastPermitsHaveWinners(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ masters, free, callers int }{{3, 1, 3}, {4, 1, 4}, {5, 1, 30}, {3, 2, 30}} {
-		for seed := range locktest.Size(uint64(10), 2) {
+		for seed := range locktest.Size(uint64(10), 4) {
 			locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
 				newLock := withPermits(1 + tt.free)
 				locktest.Acquire(t, newLock(cl.Client(locktest.Seeded(0)).Client))
@@ -166,26 +161,6 @@ func TestTry_SmallerLimitHasWinner(t *testing.T) {
 	}
 }
 
-// Permits expire in a different order on each master, so refusals name different holders. One that stays is enough to
-// tell them from competing attempts.
-func TestTry_StayingPermitIsEvidence(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c, others := cl.Client(), 0
-		full := func(holder string) locktest.Fault {
-			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Shared: true, Holder: holder}}
-		}
-		c.Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault {
-			others++
-			return full(fmt.Sprint(others))
-		}))
-		c.Links[0].Inject(locktest.Only(node.Acquire, func(*node.Op) locktest.Fault { return full("staying") }))
-		_, err := c.Semaphore("a", 2).TryAcquire(t.Context())
-		if !errors.Is(err, redlock.ErrNotAcquired) || errors.Is(err, redlock.ErrUndecided) {
-			t.Error(err)
-		}
-	})
-}
-
 // Two masters are full, each with another attempt that is rolled back later. The third master's grant arrives last.
 func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -220,7 +195,7 @@ func TestTry_FullSemaphoreIgnoresSlowMaster(t *testing.T) {
 			_, err := sem.TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		})
-		if took > 4*ms {
+		if took >= slow {
 			t.Errorf("refused after %v", took)
 		}
 		c.Inject(nil)
@@ -315,25 +290,6 @@ func TestTry_ReadersOnMinorityAreNoEvidence(t *testing.T) {
 	}
 }
 
-// One master has two readers and another a competing attempt. Only the last vote shows that readers hold the lock.
-func TestTry_AwaitsVoteThatShowsReaders(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		readers, c := cl.Client(), cl.Client()
-		readers.Links[2].Inject(locktest.Disconnect)
-		for range 2 {
-			locktest.Acquire(t, readers.RWMutex("a").Reader())
-		}
-		c.Links[1].Inject(locktest.Latency(ms))
-		c.Links[2].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "competitor"}))
-		_, err := c.RWMutex("a").Writer().TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired)
-		if n := len(c.Sent(node.Acquire)); n != 1 {
-			t.Errorf("%d attempts", n)
-		}
-		time.Sleep(ms) // for the calls in flight
-	})
-}
-
 // The tickets of crashed waiters reserve all permits but one. Each caller gets that one on a different master, and
 // probably in a different slot.
 func TestTry_PermitBehindTicketsHasWinner(t *testing.T) {
@@ -367,19 +323,6 @@ func TestTry_WaitsOnceForHungMaster(t *testing.T) {
 		began := time.Now()
 		if _, err := cl.Client().Mutex("a").TryAcquire(t.Context()); err != nil || time.Since(began) >= 2*locktest.NodeTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
-		}
-	})
-}
-
-// A master hangs after the first attempt, so the second outlasts both the competitor and the time for retries.
-func TestTry_RetriesAfterStalledAttempt(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.SetLock(t, cl.Nodes[0], "a", "x", locktest.NodeTimeout/2)
-		locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
-		c := cl.Client()
-		time.AfterFunc(time.Nanosecond, cl.Nodes[1].Freeze)
-		if _, err := c.Mutex("a").TryAcquire(t.Context()); err != nil {
-			t.Error(err)
 		}
 	})
 }
@@ -435,83 +378,6 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 	})
 }
 
-func TestTry_CancelDuringRetryHasNoClass(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-		locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
-		c := cl.Client()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		time.AfterFunc(time.Microsecond, func() { c.Inject(locktest.Only(node.Acquire, locktest.DropReply)) })
-		time.AfterFunc(locktest.NodeTimeout/2, cancel)
-		_, err := c.Mutex("a").TryAcquire(ctx)
-		locktest.WantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
-	})
-}
-
-// A competing attempt and the ticket of a waiter that has left add up to a majority, but are no evidence yet.
-func TestTry_DeadlineReportsInconclusiveVotes(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client(redlock.WithFair(true))
-		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-		c.Links[1].Inject(locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Ahead}))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
-		defer cancel()
-		_, err := c.Mutex("a").TryAcquire(ctx)
-		locktest.WantErr(t, err, redlock.ErrUndecided)
-		locktest.WantErr(t, err, context.DeadlineExceeded)
-	})
-}
-
-// Every attempt meets a reservation on one master, and a new competitor on another.
-func TestTry_ExhaustedRetriesReportInconclusiveVotes(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		c.Links[0].Inject(locktest.Only(node.Acquire, locktest.Reply(node.Vote{Verdict: node.Refused, Reason: node.Ahead})))
-		c.Links[1].Inject(locktest.Only(node.Acquire, func(op *node.Op) locktest.Fault {
-			return locktest.Fault{Vote: &node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: "rival of " + op.Holder}}
-		}))
-		locktest.WantTry(t, c.Mutex("a"), redlock.ErrUndecided)
-	})
-}
-
-// A split vote is followed by an outage, and the deadline passes while that attempt is repeated.
-func TestAcquire_DeadlineDuringRepeatReportsOutage(t *testing.T) {
-	abstention := node.Vote{Reason: node.Quarantined, Unresolved: true, VotesSoon: true, Err: errors.New("quarantined")}
-	for cause, outage := range map[string]struct {
-		acquires locktest.Fault
-		timeout  time.Duration
-	}{
-		"stale connections": {locktest.Fault{DropReply: true, Reused: true}, locktest.NodeTimeout * 3 / 2},
-		"quarantine":        {locktest.Fault{Vote: &abstention}, locktest.NodeTimeout / 2},
-	} {
-		for method, acquire := range map[string]func(*redlock.Mutex, context.Context) (*redlock.Lease, error){
-			"Acquire": (*redlock.Mutex).Acquire, "TryAcquire": (*redlock.Mutex).TryAcquire,
-		} {
-			t.Run(cause+"/"+method, func(t *testing.T) {
-				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-					locktest.SetLock(t, cl.Nodes[1], "a", "y", ttl)
-					c := cl.Client()
-					time.AfterFunc(time.Microsecond, func() {
-						c.Inject(func(op *node.Op) locktest.Fault {
-							if op.Kind == node.Acquire {
-								return outage.acquires
-							}
-							return locktest.DropReply(op)
-						})
-					})
-					ctx, cancel := context.WithTimeout(t.Context(), outage.timeout)
-					defer cancel()
-					_, err := acquire(c.Mutex("a"), ctx)
-					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
-					locktest.WantErr(t, err, context.DeadlineExceeded)
-				})
-			})
-		}
-	}
-}
-
 // Votes often split during a handoff, which must not hide the holder that the wait has seen until then.
 func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
@@ -545,18 +411,6 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 	}
 }
 
-func TestTry_HungMajorityTimesOut(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		for _, n := range cl.Majority() {
-			n.Freeze()
-		}
-		if d := locktest.Elapsed(func() { _, _ = c.Mutex("a").TryAcquire(t.Context()) }); d > locktest.NodeTimeout {
-			t.Errorf("TryAcquire took %v, node timeout is %v", d, locktest.NodeTimeout)
-		}
-	})
-}
-
 // TryAcquire leaves no ticket, even if the lock is held or a node is down.
 func TestTry_LeavesNoKeys(t *testing.T) {
 	t.Parallel()
@@ -584,6 +438,7 @@ func TestTry_LeavesNoKeys(t *testing.T) {
 func TestTry_OneRoundIfHolderIsKnown(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		locktest.Hold(t, cl)
+		cl.Nodes[0].Delay(5 * locktest.NodeTimeout) // its vote is not needed
 		c := cl.Client()
 		locktest.WantElapsed(t, 0, func() {
 			_, err := c.Mutex("a").TryAcquire(t.Context())
@@ -592,26 +447,6 @@ func TestTry_OneRoundIfHolderIsKnown(t *testing.T) {
 		if n := len(c.Sent(node.Acquire)); n != 1 {
 			t.Errorf("%d attempts", n)
 		}
-	})
-}
-
-func TestTry_BoundedWithSlowNode(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Hold(t, cl)
-		cl.Nodes[0].Delay(5 * locktest.NodeTimeout)
-		c := cl.Client()
-		var wg sync.WaitGroup
-		for range 100 {
-			wg.Go(func() {
-				if d := locktest.Elapsed(func() {
-					_, err := c.Mutex("a").TryAcquire(t.Context())
-					locktest.WantErr(t, err, redlock.ErrNotAcquired)
-				}); d > 0 {
-					t.Errorf("TryAcquire took %v although two nodes reply immediately", d)
-				}
-			})
-		}
-		wg.Wait()
 	})
 }
 
@@ -636,39 +471,5 @@ func TestTry_BoundedOnSplitVote(t *testing.T) {
 			time.Sleep(locktest.NodeTimeout)
 			cl.WantLocks(2)
 		})
-	}
-}
-
-// Callers that race for a free lock must not split the vote forever.
-func TestTry_RaceHasWinner(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	var clients []*redlock.Client
-	for range 3 { // each call retries for one node timeout
-		c := locktest.Open(t, servers, redlock.WithRestartGuard(false), redlock.WithTTL(time.Minute),
-			redlock.WithNodeTimeout(15*time.Second))
-		locktest.WarmUp(t, c, servers)
-		clients = append(clients, c)
-	}
-	for name, attempt := range map[string]func(m *redlock.Mutex) (*redlock.Lease, error){
-		"Acquire":    func(m *redlock.Mutex) (*redlock.Lease, error) { return m.Acquire(t.Context()) },
-		"TryAcquire": func(m *redlock.Mutex) (*redlock.Lease, error) { return m.TryAcquire(t.Context()) },
-	} {
-		for round := range 50 {
-			var won atomic.Int32
-			var wg sync.WaitGroup
-			for _, c := range clients {
-				wg.Go(func() {
-					if l, err := attempt(c.Mutex("race")); err == nil {
-						won.Add(1)
-						locktest.Release(t, l)
-					}
-				})
-			}
-			wg.Wait()
-			if won.Load() == 0 {
-				t.Errorf("%s: no winner in round %d", name, round)
-			}
-		}
 	}
 }

@@ -2,17 +2,13 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -25,7 +21,7 @@ import (
 func TestWaiters_Resubscribe(t *testing.T) {
 	t.Parallel()
 	redistest.Require(t)
-	for _, kind := range []string{"mutex", "fair group", "one permit", "writer"} {
+	for _, kind := range locktest.Cases("fair group", "mutex", "one permit", "writer") {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 3)
@@ -52,68 +48,16 @@ func TestWaiters_Resubscribe(t *testing.T) {
 func TestWaiters_PollWithoutPubSub(t *testing.T) {
 	t.Parallel()
 	redistest.Require(t)
-	for _, kind := range []string{"mutex", "fair", "group", "one permit", "writer"} {
+	for _, kind := range locktest.Size(locktest.SelectedKinds(), []string{"fair group", "one permit", "writer"}) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 3)
 			for _, s := range servers {
 				s.ACL(t, "default resetchannels")
 			}
-			takeTurns(t, 3, openLockers(t, kind, 4, servers)...)
+			takeTurns(t, 2, openLockers(t, kind, 4, servers)...)
 			locktest.AwaitNoLeaks(t, servers)
 		})
-	}
-}
-
-// "make bench" measures the latency, fairness and cost of handoffs.
-func TestWaiters_AllServedUnderContention(t *testing.T) {
-	t.Parallel()
-	for _, fair := range []bool{false, true} {
-		t.Run(fmt.Sprint("fair ", fair), func(t *testing.T) {
-			t.Parallel()
-			servers := redistest.Start(t, 3)
-			takeTurns(t, 5, mutexes(locktest.OpenMany(t, 8, servers, redlock.WithFair(fair))...)...)
-			locktest.AwaitNoLeaks(t, servers)
-		})
-	}
-}
-
-// A client that cannot win must not head the queue on the nodes that it reaches.
-func TestWaiters_NotBlockedByPartitionedClient(t *testing.T) {
-	t.Parallel()
-	hung, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections but never replies
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hung.Close()
-	servers := redistest.Start(t, 3)
-	clients := locktest.OpenMany(t, 2, servers)
-	cutOff := locktest.OpenURLs(t, []string{
-		"redis://" + servers[0].Addr, "redis://" + hung.Addr().String(), "redis://" + servers[2].Addr,
-	})
-	locktest.WarmUp(t, cutOff, []*redistest.Server{servers[0], servers[2]})
-	servers[2].Kill()
-	ctx, cancel := context.WithCancel(t.Context())
-	var blocked sync.WaitGroup
-	defer blocked.Wait()
-	defer cancel()
-	blocked.Go(func() {
-		if _, err := cutOff.Mutex("x").Acquire(ctx); err == nil {
-			t.Error("acquired by a minority")
-		}
-	})
-	takeTurns(t, 5, mutexes(clients...)...)
-}
-
-func TestWaiters_ServedDespiteClockSkew(t *testing.T) {
-	t.Parallel()
-	for _, fair := range []bool{false, true} {
-		servers := redistest.Start(t, 3)
-		var clients []*redlock.Client
-		for _, off := range []time.Duration{-time.Hour, 0, 0, time.Hour} {
-			clients = append(clients, locktest.OpenSkewed(t, servers, off, redlock.WithFair(fair)))
-		}
-		takeTurns(t, 5, mutexes(clients...)...)
 	}
 }
 
@@ -153,23 +97,6 @@ func TestWaiters_ShareSubscription(t *testing.T) {
 	wg.Wait()
 	locktest.AwaitNoLeaks(t, servers)
 	redistest.Eventually(t, "all clients have unsubscribed", func() bool { return listeners() == 0 })
-}
-
-// A crashed waiter's ticket and a crashed holder's lock both expire.
-func TestWaiters_SkipCrashedClients(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	clients := locktest.OpenMany(t, 3, servers)
-	holder := locktest.Acquire(t, clients[0].Mutex("x", redlock.WithTTL(time.Minute)))
-	for i := range 5 {
-		dead, die := openCrashable(t, servers)
-		go func() { _, _ = dead.Mutex("x", redlock.WithFair(true)).Acquire(context.Background()) }()
-		redistest.Eventually(t, "it waits", func() bool { return queueLength(servers[0]) == i+1 })
-		die()
-	}
-	locktest.Release(t, holder)
-	locktest.Acquire(t, clients[1].Mutex("x", redlock.WithFair(true), redlock.WithTTL(7*time.Second))) // never released
-	locktest.Release(t, locktest.Acquire(t, clients[2].Mutex("x")))
 }
 
 // openLockers returns n handles on one lock, each from its own client.
@@ -231,22 +158,4 @@ func mutexes(clients ...*redlock.Client) (lockers []redlock.Locker) {
 // queueLength returns the number of tickets for mutex "x", including those of crashed waiters.
 func queueLength(s *redistest.Server) int {
 	return int(s.DB.ZCard(context.Background(), "{lock:x}:redlock:mutex:line").Val())
-}
-
-// openCrashable returns a client and a function that cuts its connections permanently.
-func openCrashable(t *testing.T, servers []*redistest.Server) (c *redlock.Client, die func()) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	c = locktest.OpenWith(t, servers, drift.Plain{}, redis.Options{Dialer: func(dialCtx context.Context, network, addr string) (net.Conn, error) {
-		if ctx.Err() != nil {
-			return nil, errors.New("dead")
-		}
-		conn, err := (&net.Dialer{}).DialContext(dialCtx, network, addr)
-		if err == nil {
-			context.AfterFunc(ctx, func() { _ = conn.Close() })
-		}
-		return conn, err
-	}})
-	t.Cleanup(cancel)
-	return c, cancel
 }

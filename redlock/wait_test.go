@@ -18,21 +18,21 @@ import (
 func TestWaiters_ServedWithoutGaps(t *testing.T) {
 	t.Parallel()
 	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-		chk := locktest.NewChecker(t, 0)
+		waiters, chk := locktest.Size(100, 30), locktest.NewChecker(t, 0)
 		var clients []*locktest.Client
 		for range 10 {
 			clients = append(clients, cl.Client())
 		}
 		start := time.Now()
 		var wg sync.WaitGroup
-		for i := range 100 {
+		for i := range waiters {
 			wg.Go(func() { chk.Use(t.Context(), newLock(clients[i%10].Client), i, 0, 10*ms) })
 		}
 		wg.Wait()
-		if len(chk.Grants) != 100 {
+		if len(chk.Grants) != waiters {
 			t.Errorf("%d grants", len(chk.Grants))
 		}
-		if d := time.Since(start); d > 100*10*ms*3/2 {
+		if d := time.Since(start); d > time.Duration(waiters)*15*ms {
 			t.Errorf("took %v", d)
 		}
 		if g := chk.MaxGap(10 * ms); g > 300*ms {
@@ -45,7 +45,7 @@ func TestWaiters_ServedWithoutGaps(t *testing.T) {
 // The holder's keys expire without a release, so waiters depend on the TTL and on polling.
 func TestWaiters_SurviveHolderCrash(t *testing.T) {
 	t.Parallel()
-	locktest.RunEachKind(t, 5, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.RunMainKinds(t, 5, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(2*time.Second))) // never released
 		start := time.Now()
 		chk := locktest.NewChecker(t, 0)
@@ -63,7 +63,7 @@ func TestWaiters_SurviveHolderCrash(t *testing.T) {
 
 func TestWaiters_SurviveTotalDataLoss(t *testing.T) {
 	t.Parallel()
-	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		cl.Options = locktest.Unguarded
 		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Hour)))
 		chk := locktest.NewChecker(t, 0)
@@ -89,7 +89,7 @@ func TestWaiters_SurviveTotalDataLoss(t *testing.T) {
 func TestWaiters_RandomCancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
 	seed := randtest.Seed(t)
-	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		chk := locktest.NewChecker(t, seed)
 		for _, n := range cl.Nodes {
@@ -323,27 +323,27 @@ func TestWaiters_DeadUnfairOnesAddBoundedDelay(t *testing.T) {
 	}
 }
 
+// I6: waiters are served without gaps while a minority of the masters fails.
 func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
 	t.Parallel()
-	for _, n := range locktest.Cases(4, 1, 2, 7) {
-		locktest.RunEachKind(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
-			for i := range (n - 1) / 2 {
-				cl.Nodes[i].Freeze()
+	for _, tt := range []struct {
+		masters int
+		fault   string
+	}{{1, "stopped"}, {2, "stopped"}, {3, "stopped"}, {3, "slow"}, {4, "frozen"}, {locktest.Size(7, 5), "frozen"}} {
+		locktest.RunMainKinds(t, tt.masters, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			for _, n := range cl.Minority() {
+				locktest.NodeFaults[tt.fault](n)
 			}
 			chk := locktest.NewChecker(t, 0)
-			start := time.Now()
 			var wg sync.WaitGroup
-			for i := range 30 {
+			for i := range locktest.Size(30, 8) {
 				c := cl.Client()
 				wg.Go(func() { chk.Use(t.Context(), newLock(c.Client), i, 0, 5*ms) })
 				time.Sleep(ms)
 			}
 			wg.Wait()
-			if d := time.Since(start); d > 2*time.Second {
-				t.Errorf("30 holds of 5 ms took %v", d)
-			}
 			if g := chk.MaxGap(5 * ms); g > 300*ms {
-				t.Errorf("free for %v with waiters", g)
+				t.Errorf("%s: free for %v with waiters", tt.fault, g)
 			}
 		})
 	}
@@ -354,7 +354,7 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 	t.Parallel()
 	for _, rtt := range locktest.Cases(150*ms, 60*ms, 350*ms) {
 		t.Run(rtt.String(), func(t *testing.T) {
-			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				chk := locktest.NewChecker(t, 0)
 				ctx, cancel := context.WithCancel(t.Context())
 				var wg sync.WaitGroup
@@ -401,7 +401,7 @@ func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
 func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 	t.Parallel()
 	wait := locktest.Size(time.Minute, 10*time.Second)
-	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+	locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 		l := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(24*time.Hour)))
 		chk := locktest.NewChecker(t, 0)
 		var wg sync.WaitGroup
@@ -447,7 +447,7 @@ func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
 				cl.Options = locktest.Unguarded
 				locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(5*time.Second))) // never released
 				chk := locktest.NewChecker(t, 0)

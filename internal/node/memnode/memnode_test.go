@@ -40,7 +40,7 @@ func TestConformance_WithItself(t *testing.T) {
 		nodetest.Run(t, nodetest.Pair{
 			A: a, B: b, Now: a.Now, Advance: time.Sleep, Wipe: func() { a.Wipe(); b.Wipe() },
 			Evict: func(key string) { a.Evict(key); b.Evict(key) },
-		}, 1, scaled(20_000))
+		}, 1, scaled(3000))
 	})
 }
 

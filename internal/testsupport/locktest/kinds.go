@@ -42,10 +42,22 @@ func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Optio
 	return pairs
 }
 
-// RunEachKind calls [Run] in a parallel subtest for each of [ExclusiveKinds], or for two with -short.
+// RunEachKind calls [Run] in a parallel subtest for each of [SelectedKinds].
 func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
 	t.Helper()
-	for _, kind := range SelectedKinds() {
+	runKinds(t, SelectedKinds(), n, f)
+}
+
+// RunMainKinds is [RunEachKind] for costly tests. Unless REDLOCK_LONG is set, three kinds stand for all: an unfair
+// lock, a fair one with several names, and one that uses the scripts for shared locks.
+func RunMainKinds(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
+	t.Helper()
+	runKinds(t, Size(SelectedKinds(), []string{"mutex", "fair group", "one permit"}), n, f)
+}
+
+func runKinds(t *testing.T, kinds []string, n int, f func(t *testing.T, cl *Cluster, newLock Factory)) {
+	t.Helper()
+	for _, kind := range kinds {
 		t.Run(kind+strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
 			Run(t, n, func(t *testing.T, cl *Cluster) { f(t, cl, ExclusiveKinds[kind]) })
@@ -55,5 +67,8 @@ func RunEachKind(t *testing.T, n int, f func(t *testing.T, cl *Cluster, newLock 
 
 // SelectedKinds returns the keys of [ExclusiveKinds]. With -short, one unfair and one fair kind stand for all.
 func SelectedKinds() []string {
-	return Size(slices.Sorted(maps.Keys(ExclusiveKinds)), []string{"mutex", "one permit"})
+	if testing.Short() {
+		return []string{"mutex", "one permit"}
+	}
+	return slices.Sorted(maps.Keys(ExclusiveKinds))
 }

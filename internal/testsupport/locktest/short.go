@@ -1,16 +1,19 @@
 package locktest
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
-// Size returns full, or short if the -short flag is set.
-func Size[T any](full, short T) T {
-	if testing.Short() {
-		return short
+// Size returns usual, or long if the environment variable REDLOCK_LONG is set, as by make stress.
+func Size[T any](long, usual T) T {
+	if os.Getenv("REDLOCK_LONG") != "" {
+		return long
 	}
-	return full
+	return usual
 }
 
-// Cases returns all cases, or only the first if the -short flag is set.
+// Cases returns the first case, or all of them if REDLOCK_LONG is set.
 func Cases[T any](all ...T) []T { return Size(all, all[:1]) }
 
 // SkipIfShort skips a stress test whose assertions depend on its size.

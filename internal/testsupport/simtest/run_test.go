@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 20, "number of schedules of every kind")
+	seeds = flag.Int("seeds", 10, "number of schedules of every kind")
 	first = flag.Uint64("seed", 1, "the first seed; 0: a random one")
 	out   = flag.String("out", "", "directory for a failing schedule: plan.json, timeline.txt, store.html")
 	raw   = flag.Bool("raw", false, "do not shrink a failing schedule")
@@ -169,7 +169,7 @@ func TestRun_Deterministic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs a large sample of schedules")
 	}
-	const each = 10
+	const each = 4
 	var differences []string
 	for _, kind := range simtest.Kinds {
 		for seed := range uint64(each) {

@@ -85,6 +85,10 @@ soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in eve
 sim: ## Play SEEDS (15000) random schedules against simulated masters (SIMFLAGS='-seed 7')
 	@go test ./internal/testsupport/simtest -run '^TestSimulation$$' -timeout 0 -seed 0 -seeds $$(($(SEEDS) / 5)) $(SIMFLAGS)
 
+.PHONY: model
+model: ## Check the models of the restart guard and of fencing tokens with Spin
+	@spec/run
+
 .PHONY: mutants
 mutants: ## Put faults into a copy of the source, and check that the tests find each of them (MUTANTS=regexp)
 	@go run ./internal/testsupport/mutants -only '$(MUTANTS)'

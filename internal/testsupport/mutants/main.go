@@ -81,11 +81,11 @@ func main() {
 	for _, m := range selected {
 		start := time.Now()
 		found, err := m.run(*seed)
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "%s: %v\n", m.name, err)
-			os.Exit(1)
-		}
-		if found == "" {
+		switch {
+		case err != nil: // such as a mutant that does not compile; the others can still run
+			survivors++
+			found = fmt.Sprintf("ERROR: %v", err)
+		case found == "":
 			survivors++
 			found = fmt.Sprintf("NOT FOUND by %v", m.detector)
 		}

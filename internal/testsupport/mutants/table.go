@@ -3,6 +3,9 @@ package main
 import "slices"
 
 // mutants lists all mutants. Each name starts with its topic, so that -only can select a topic.
+//
+// A mutant breaks safety, order or progress, or causes a leak. Error texts, error classes and tuning have none, as
+// they change often and would outdate it. docs/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(lockMutants, restartMutants, waitMutants, transportMutants)
 
 // Directories, relative to the module root.
@@ -21,5 +24,4 @@ var (
 	edgeCases      = test(memnode, "TestConformance_EdgeCases")
 	batchScripts   = test(memnode, "TestBatch_MatchesGeneralScripts")
 	batchTransport = test(redisnode, "TestBatch_.*")
-	scriptCost     = test(redisnode, "TestScripts_CostIsIndependentOfQueueLength")
 )

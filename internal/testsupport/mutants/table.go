@@ -16,6 +16,7 @@ const (
 	redisnode = "internal/node/redisnode/"
 	redlock   = "redlock/"
 	script    = "internal/node/script/"
+	spec      = "spec/"
 	waitq     = "internal/waitq/"
 )
 

@@ -94,7 +94,7 @@ var lockMutants = []mutant{
 		edgeCases},
 	{"semaphore: a late acquire moves a permit away from a copy", lua + "shared/semaphore.lua",
 		"return slotRefusal(mine)", "",
-		test(memnode, "TestConformance_.*")},
+		test(spec, "TestRules_LateAcquireLeavesPermitBesideCopy")},
 
 	{"rwmutex: expired readers are not removed", lua + "shared/rw.lua",
 		"string.format('(%.0f', now)", "'(0'",

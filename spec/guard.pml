@@ -97,12 +97,15 @@ mtype = { Holder, Rival }
 #define GRANTS_ACQUIRE(c)   (REQUESTED(c, acquire) && !QUARANTINED(ME) && !me.lock[1 - c] && !me.copy[1 - c])
 #define GRANTS_EXTENSION(c) (REQUESTED(c, extension) && MAY_COUNT && me.lock[c])
 
+/* A master replies with a copy only if nobody has the lock there, and its quarantine is resolved. */
+#define HAS_ONLY_COPY(c) (me.copy[c] && !me.lock[HOLDER] && !me.lock[RIVAL] && !me.unresolved)
+
 /*
  * Rule REAL_LOCK: only the lock confirms a slow round. A copy does not show that the master had the lock all along: it
- * may have been flushed, counted in another client's round, and only then received the copy.
+ * may have been flushed, granted the lock to another client, and only then received the copy.
  */
 #define GRANTS_CONFIRMATION(c) (REQUESTED(c, confirmation) && MAY_COUNT && HAS(clients[c].confirmers, ME) && \
-	(me.lock[c] || !RULE(REAL_LOCK) && me.copy[c]))
+	(me.lock[c] || !RULE(REAL_LOCK) && HAS_ONLY_COPY(c)))
 
 #define GRANTS(c) (GRANTS_ACQUIRE(c) || GRANTS_EXTENSION(c) || GRANTS_CONFIRMATION(c))
 
@@ -119,8 +122,7 @@ inline grant(c) {
 }
 
 /* Rule COPY_COUNTS: a copy counts in its holder's extension. Otherwise a rolling restart would end a long lease. */
-#define EXTENDS_COPY \
-	(RULE(COPY_COUNTS) && holder.round == extension && MAY_COUNT && !me.lock[HOLDER] && me.copy[HOLDER])
+#define EXTENDS_COPY (RULE(COPY_COUNTS) && holder.round == extension && MAY_COUNT && HAS_ONLY_COPY(HOLDER))
 
 inline extendCopy() {
 	/* Rule PROLONG: a copy that counts must last as long as the extended lease. */

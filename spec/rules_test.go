@@ -42,10 +42,12 @@ func TestRules_CopyDoesNotConfirm(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c, resolver := cl.SlowClient(), cl.Client()
 		c.Links[0].Inject(locktest.Only(node.Extend, locktest.Latency(5*time.Second)))
-		c.Links[1].Inject(locktest.Only(node.Acquire, locktest.Latency(2*time.Second)))
+		// This is slow, allowing for drift. After a full second, the masters would draw different numbers, and the
+		// attempt would fail in its raise anyway.
+		c.Links[1].Inject(locktest.Only(node.Acquire, locktest.Latency(995*time.Millisecond)))
 		c.Links[2].Inject(locktest.Disconnect)
 		time.AfterFunc(time.Millisecond, cl.Nodes[0].Wipe)
-		time.AfterFunc(2500*time.Millisecond, func() { _ = locktest.TryUnrelated(t, resolver) })
+		time.AfterFunc(2*time.Second, func() { _ = locktest.TryUnrelated(t, resolver) })
 		_, err := c.Mutex("a", longTTL, redlock.WithRetry(redlock.RetryPolicy{Attempts: 1})).Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})

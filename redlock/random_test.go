@@ -125,7 +125,8 @@ func contend(t *testing.T, p primitive, d time.Duration, n int) {
 				lock, permits := p(clients[i%n], rnd,
 					redlock.WithTTL(time.Duration(1+rnd.IntN(2))*500*ms), redlock.WithAutoExtend(rnd.IntN(2) == 0))
 				if l := acquireRandomly(ctx, lock, rnd); l != nil {
-					if x.granted(l, i, permits); t.Failed() {
+					x.granted(l, i, permits)
+					if t.Failed() {
 						dump()
 					}
 					holdRandomly(ctx, x, l, rnd)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Size returns usual, or long if the environment variable REDLOCK_LONG is set, as by make stress.
+// Size returns usual, or long if the environment variable REDLOCK_LONG is set, as by make nightly.
 func Size[T any](long, usual T) T {
 	if os.Getenv("REDLOCK_LONG") != "" {
 		return long

@@ -122,7 +122,7 @@ func (ls *lockSpec) blockedBy(leases []*Lease, votes []node.Vote) bool {
 		if l.client != ls.client {
 			continue
 		}
-		if slot := l.Permit(); 0 <= slot && slot < ls.permits && ls.name == l.spec.name {
+		if l.spec.primitive == node.Semaphore && ls.name == l.spec.name {
 			permits++
 		}
 		if ls.excludes(l) || ls.permits > 0 && permits >= ls.permits {

@@ -36,15 +36,15 @@ func TestDeadlock_DetectsSelfWait(t *testing.T) {
 	})
 }
 
-// The caller's permit is outside the range of the smaller semaphore, so it blocks nothing.
-func TestDeadlock_IgnoresPermitOutOfRange(t *testing.T) {
+// The caller's permit is outside the range of the smaller semaphore, but counts toward its limit.
+func TestDeadlock_CountsPermitOfLargerSemaphore(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		first := locktest.Acquire(t, c.Semaphore("m", 1))
 		locktest.WantErr(t, redlock.Do(t.Context(), c.Semaphore("m", 2), func(ctx context.Context) error {
-			locktest.WantErr(t, first.Release(ctx), nil)
-			return redlock.Do(ctx, c.Semaphore("m", 1), locktest.Noop)
-		}), nil)
+			locktest.Release(t, first)
+			return redlock.Do(ctx, c.Semaphore("m", 1, redlock.WithWait(time.Second)), locktest.Noop)
+		}), redlock.ErrWouldDeadlock, redlock.ErrWaitExpired)
 	})
 }
 

@@ -342,6 +342,28 @@ func TestSemaphore_PermitsAreDistinct(t *testing.T) {
 	})
 }
 
+func TestSemaphore_LoweredLimitCountsAllHolders(t *testing.T) {
+	for _, n := range []int{1, 3, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			old, bySlot := cl.Client().Semaphore("a", 8), make([]*redlock.Lease, 8)
+			for range bySlot {
+				l := locktest.Acquire(t, old)
+				bySlot[l.Permit()] = l
+			}
+			lowered, done := cl.Client().Semaphore("a", 2), make(chan error, 1)
+			go func() { done <- redlock.Do(t.Context(), lowered, locktest.Noop) }()
+			for i, l := range bySlot[:7] {
+				time.Sleep(time.Second)
+				if len(done) > 0 {
+					t.Fatalf("a caller with a limit of 2 has started beside %d others", 8-i)
+				}
+				locktest.Release(t, l)
+			}
+			locktest.WantElapsed(t, 0, func() { locktest.WantErr(t, <-done, nil) })
+		})
+	}
+}
+
 func TestSemaphore_SmallLimitDoesNotStarve(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())

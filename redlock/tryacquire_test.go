@@ -146,21 +146,6 @@ func TestTry_EvenSplitOfLastPermitHasWinner(t *testing.T) {
 	}
 }
 
-// The refusals name a holder with a larger limit, which does not occupy the callers' only slot.
-func TestTry_SmallerLimitHasWinner(t *testing.T) {
-	for _, n := range []int{3, 4, 5} {
-		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-			first := locktest.Acquire(t, cl.Client().Semaphore("a", 1))
-			locktest.Acquire(t, cl.Client().Semaphore("a", 2))
-			locktest.Release(t, first)
-			time.Sleep(ms)
-			if winners := tryTogether(cl, withPermits(1), n, sites(n, ms)); winners != 1 {
-				t.Errorf("%d masters: %d winners", n, winners)
-			}
-		})
-	}
-}
-
 // Two masters are full, each with another attempt that is rolled back later. The third master's grant arrives last.
 func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

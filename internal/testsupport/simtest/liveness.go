@@ -36,12 +36,9 @@ func (h *History) checkOrder(a *acquisition) {
 	taken, ahead := 0, 0
 	for _, o := range h.acquisitions {
 		switch {
-		// Waiters with different permit counts compete for different slots.
-		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO() || o.isWaiting() && o.lock.Permits != a.lock.Permits:
+		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO():
 		case o.isHeld():
-			if o.lock.Permits <= a.lock.Permits { // otherwise it may have a slot beyond this semaphore's permits
-				taken++
-			}
+			taken++
 		case o.isWaiting() && o.settled != 0 && o.settled < a.called &&
 			h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++
@@ -109,6 +106,11 @@ func (h *History) busyUntil(a *acquisition) (until time.Duration) {
 	permits := 1
 	if a.lock.Kind == node.Semaphore {
 		permits = a.lock.Permits
+		for _, o := range h.acquisitions { // a waiter with a smaller limit keeps those behind it waiting too
+			if o.lock.sharesKeys(a.lock) && (o.isWaiting() || max(o.granted, o.refused) >= a.called) {
+				permits = min(permits, o.lock.Permits)
+			}
+		}
 	}
 	now := h.now()
 	for _, at := range holds {

@@ -70,7 +70,9 @@ func newClientConfig(op string, nodes int, opts []ClientOption) (*clientConfig, 
 			o.applyClient(c)
 		}
 	}
-	c.reject(c.completeGuard(nodes))
+	if c.isGuarded(nodes) {
+		c.maxTTL = cmp.Or(c.maxTTL, defaultMaxTTL)
+	}
 	check := c.lock
 	c.reject(check.complete(c))
 	if c.problem != "" {
@@ -177,20 +179,6 @@ func (c *clientConfig) isGuarded(nodes int) bool {
 		return *c.guarded
 	}
 	return nodes >= minGuardedNodes
-}
-
-// completeGuard applies the default of WithMaxTTL. It returns a validation message, or "".
-func (c *clientConfig) completeGuard(nodes int) string {
-	if !c.isGuarded(nodes) {
-		return ""
-	}
-	if c.maxTTL == 0 {
-		c.maxTTL = defaultMaxTTL
-	}
-	if nodes == 1 {
-		return "WithRestartGuard(true) needs more than one master: only the others know what one has forgotten"
-	}
-	return ""
 }
 
 // setGuard creates the restart guard, which is inert if disabled. lag is how long a master that Sentinel has replaced

@@ -2,7 +2,7 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"strconv"
@@ -13,10 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redquorum/locks/internal/bridge"
-	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
@@ -73,23 +70,26 @@ func TestRestartGuard_Defaults(t *testing.T) {
 	}
 }
 
-func TestRestartGuard_InvalidOptions(t *testing.T) {
-	one, three := []node.Node{memnode.New("n", locktest.NodeTimeout)}, []node.Node{
-		memnode.New("a", locktest.NodeTimeout),
-		memnode.New("b", locktest.NodeTimeout),
-		memnode.New("c", locktest.NodeTimeout),
-	}
-	for _, test := range []struct {
-		nodes      []node.Node
-		opt        redlock.ClientOption
-		substrings string
-	}{
-		{one, redlock.WithRestartGuard(true), "needs more than one master"},
-		{three, redlock.WithMaxTTL(5), "WithMaxTTL(5ns)"},
-	} {
-		if _, err := bridge.Redlock.New(test.nodes, drift.Plain{}, test.opt); !errors.Is(err, redlock.ErrInvalid) ||
-			!strings.Contains(err.Error(), test.substrings) {
-			t.Errorf("%v, want %q", err, test.substrings)
+// The rival has never seen the master vote, so the empty master looks to it like a first deployment. With a second
+// master it would also learn nothing from that one, which the holder does not use.
+func TestRestartGuard_ProtectsOneMaster(t *testing.T) {
+	const maxTTL = 2 * ttl
+	opts := []redlock.ClientOption{redlock.WithRestartGuard(true), redlock.WithMaxTTL(maxTTL)}
+	for how, lose := range locktest.DataLosses {
+		for kind, pair := range locktest.ConflictingPairs() {
+			for _, masters := range []int{1, 2} {
+				t.Run(fmt.Sprintf("%s, %s, the rival has %d", how, kind, masters), func(t *testing.T) {
+					locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+						one := &locktest.Cluster{T: t, Nodes: cl.Nodes[:1]}
+						l := locktest.Acquire(t, pair[0](one.Client(opts...).Client, redlock.WithTTL(maxTTL)))
+						lose(cl.Nodes[0])
+						rival := pair[1](cl.Client(opts...).Client, redlock.WithRetry(redlock.RetryPolicy{MaxDelay: 300 * ms}))
+						if d := locktest.Elapsed(func() { locktest.Acquire(t, rival) }); l.Validity() > 0 || d > maxTTL+3*time.Second {
+							t.Errorf("granted after %v; the first lease is valid for %v", d, l.Validity())
+						}
+					})
+				})
+			}
 		}
 	}
 }

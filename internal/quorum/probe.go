@@ -71,9 +71,10 @@ func (e *Engine) endDueQuarantines(ctx context.Context, probed []node.Vote) {
 	}
 }
 
-// allNew reports whether all nodes are new, as in a first deployment.
+// allNew reports whether all nodes are new, as in a first deployment. See restartStates.allNew.
 func allNew(probed []node.Vote) bool {
-	return !slices.ContainsFunc(probed, func(v node.Vote) bool { return v.Server == nil || !v.Server.Record.IsNew() })
+	isNew := func(v node.Vote) bool { return v.Server != nil && v.Server.Record.IsNew() }
+	return len(probed) > 1 && count(probed, isNew) == len(probed)
 }
 
 // isOverdue reports whether a node has waited out WithMaxTTL, but its quarantine is still unresolved.

@@ -35,10 +35,10 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	if state.Age < s.took+node.MaxRoundSpan { // the others may not have seen a round that was in flight
 		return 0, false
 	}
-	// This many informed nodes intersect every quorum that included node i, even that of a client with one node more or
-	// less.
+	// A quorum of other nodes intersects every quorum that included node i, even that of a client with one node more or
+	// less. With one or two nodes there is no such quorum, so the quarantine always waits out WithMaxTTL.
 	informed, left := s.informedNodes()
-	enough := informed >= min(Size(n), n-1)
+	enough := informed >= Size(n)
 	_, maxTTL := state.Record.Quarantine()
 	switch {
 	case enough && state.Behind <= node.MaxRoundSpan: // a clock that is behind expires locks early once it is corrected
@@ -55,8 +55,9 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 }
 
 // allNew reports whether no node had ever voted when the Check began, and none has received a lock by repair or copy.
+// A single node is never taken for new, as it looks the same after any restart.
 func (s restartStates) allNew() bool {
-	return !slices.ContainsFunc(s.nodes, func(state *node.RestartState) bool {
+	return len(s.nodes) > 1 && !slices.ContainsFunc(s.nodes, func(state *node.RestartState) bool {
 		return state == nil || !state.Record.IsNew() || state.Age < s.took || state.Longest > 0 || state.Indexed > 0
 	})
 }

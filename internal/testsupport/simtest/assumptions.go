@@ -19,7 +19,7 @@ func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartStat
 			continue
 		}
 		// Assumption "Memory": masters that have lost everything look new to a new client.
-		if seen.IsNew() && m.Record.Votes() && h.countEmptied(a.called) >= h.plan.quorumOf(a.client) {
+		if h.plan.nodesOf(l.client) > 1 && seen.IsNew() && m.Record.Votes() && h.countEmptied(a.called) >= h.plan.quorumOf(a.client) {
 			a.unprotected, a.erased = true, true
 		}
 		// Assumption "No clock jumps": after one, a client whose clock is ahead overestimates the quarantine's age.
@@ -109,7 +109,7 @@ func (p *Plan) toleratesFailure() bool { return p.Nodes > 3 || p.Nodes == 3 && !
 // disturbsDeployment reports whether the assumption "First deployment" may be broken by this time, so that new masters
 // are quarantined like restarted ones.
 func (p *Plan) disturbsDeployment(at time.Duration) bool {
-	return p.Loss > 0 || p.changesMembership() || p.hasSkew() ||
+	return p.Nodes == 1 || p.Loss > 0 || p.changesMembership() || p.hasSkew() ||
 		slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.At <= at }) ||
 		slices.ContainsFunc(p.Clients, func(c Client) bool { return c.CloseAt > 0 && c.CloseAt <= at })
 }

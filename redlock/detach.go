@@ -87,7 +87,9 @@ func (ls *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, er
 		failure.causes = causesOf(ctx)
 	case res.Outage():
 		failure.causes = []error{ErrNoQuorum}
-	default: // a majority either did not have the detached holder, or loses it in the rollback
+	case res.Decision == quorum.Taken:
+		failure.causes = []error{ErrLeaseLost, maskedError{ErrHeld, ErrNotAcquired}} // a retry cannot help
+	default:
 		failure.causes, failure.reason = []error{ErrLeaseLost}, "the lock has expired, or the handle was used"
 	}
 	return nil, failure

@@ -181,6 +181,50 @@ func TestResume_RemovesCopiesOfLongLock(t *testing.T) {
 	})
 }
 
+// Only a job that somebody else is running may be dropped.
+func TestResume_TellsHeldFromFree(t *testing.T) {
+	for _, n := range []int{1, 3, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			m := cl.Client().Mutex("a")
+			handle := mustDetach(t, locktest.Acquire(t, m))
+			running := wantResume(t, m, handle, nil)
+			_, err := m.Resume(t.Context(), handle)
+			locktest.WantErr(t, err, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrHeld)
+
+			locktest.Release(t, running)
+			_, err = m.Resume(t.Context(), handle)
+			locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrHeld)
+		})
+	}
+}
+
+func TestResume_ReplacesCopies(t *testing.T) {
+	for name, crashes := range map[string]bool{"the successor stays": false, "the successor crashes": true} {
+		t.Run(name, func(t *testing.T) {
+			locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+				names := []string{"a", "b"}
+				handle := mustDetach(t, locktest.Acquire(t, cl.Client().Group(names, longTTL)))
+				cl.RollingRestart(0, 1, 2)
+				successor := cl.Client()
+				if crashes {
+					successor.Inject(locktest.Only(node.Release, locktest.Disconnect))
+				}
+				l, err := successor.Group(names).Resume(t.Context(), handle)
+				locktest.WantErr(t, err, nil)
+				locktest.WantTry(t, cl.Client().Mutex("b"), redlock.ErrHeld)
+				time.Sleep(l.Validity() + time.Second)
+				if !crashes {
+					cl.RollingRestart(0, 1) // which would copy what is left in the indexes
+				}
+				_, err = cl.Client().Group(names).Resume(t.Context(), handle)
+				locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrHeld)
+				locktest.WantTry(t, cl.Client().Group(names), nil)
+			})
+		})
+	}
+}
+
 func TestResume_StopsReleasingAfterTTL(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()

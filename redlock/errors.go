@@ -20,7 +20,8 @@ var (
 	ErrNotAcquired = errors.New("not acquired")
 
 	// ErrHeld means that the masters gave evidence of a holder, a minimum hold, or a caller that comes first. Use it to
-	// decide whether work can be left to another process. The error also matches [ErrNotAcquired].
+	// decide whether work can be left to another process. The error also matches [ErrNotAcquired] or, from
+	// [Mutex.Resume], [ErrLeaseLost].
 	ErrHeld = fmt.Errorf("%w: the lock is taken", ErrNotAcquired)
 
 	// ErrUndecided means that the lock was not granted although it may be free: the vote stayed split, or the masters

@@ -10,7 +10,7 @@ import (
 // Decision is what the votes on an operation mean for its caller.
 type Decision uint8
 
-// The decisions. Taken and Split occur only for an acquire, and Lost only for an operation on a held claim.
+// The decisions. Taken and Split occur only for an acquire, and Lost only if a claim, held or detached, is needed.
 const (
 	Interrupted Decision = iota // the caller gave up before the votes showed anything
 	Won                         // a majority has granted in time
@@ -33,6 +33,7 @@ type purpose uint8
 const (
 	maintain purpose = iota // anything but a round of an acquire
 	take                    // the first round of an acquire
+	takeOver                // the first round of an acquire that replaces a detached claim
 	lastSlot                // the one slot that a minority had free in an otherwise full semaphore
 	complete                // a slot or token for a lock that a majority has found free
 )
@@ -64,6 +65,8 @@ func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
 		return Split // one node had a slot to spare for this caller, whatever the others' queues say
 	case hasBlocker(votes):
 		return Taken
+	case p == takeOver:
+		return Lost // a majority either lacked the detached claim, or loses it in the rollback
 	case t.majorityRefused() && t.granted == 0:
 		// The caller can leave the lock to the attempts that it met. Each has a grant, so it does not take this
 		// branch, and goes on until one of them wins.
@@ -78,6 +81,7 @@ func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
 func hasBlocker(votes []node.Vote) bool {
 	return slices.ContainsFunc(votes, func(v node.Vote) bool {
 		sameCause := func(o node.Vote) bool { return o.Reason == v.Reason && (o.Holder == v.Holder || o.Shared && v.Shared) }
-		return v.Verdict == node.Refused && Majority(votes, sameCause) || strings.HasPrefix(v.Holder, node.ReleasedPrefix)
+		blocks := v.Reason == node.Held || v.Reason == node.Ahead
+		return blocks && Majority(votes, sameCause) || strings.HasPrefix(v.Holder, node.ReleasedPrefix)
 	})
 }

@@ -77,6 +77,11 @@ func TestDecide(t *testing.T) {
 		{take, "ok auth auth", Rejected, Interrupted},
 		{take, "A A auth", Taken, Taken},
 
+		{takeOver, "A A gone", Taken, Taken},
+		{takeOver, "gone gone A", Lost, Lost},
+		{takeOver, "A B ok", Lost, Lost},
+		{takeOver, "gone down down", NoQuorum, Interrupted},
+
 		{lastSlot, "A A ok", Taken, Taken},
 		{lastSlot, "A B ok", Split, Split},
 		{lastSlot, "ahead ahead ok", Split, Split},

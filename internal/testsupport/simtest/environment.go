@@ -1,11 +1,16 @@
 package simtest
 
-import "time"
+import (
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
 
 // addEnvironment draws options, clock offsets and data loss independently. It omits only combinations that violate an
 // assumption of docs/guarantees.md.
 func (g *generator) addEnvironment(p *Plan) {
-	p.Guard = p.Nodes > 1 && g.oneIn(2)
+	p.Guard = g.oneIn(2)
+	p.Deployed = p.Guard && p.Nodes == 1 && !g.oneIn(4) // or else most callers give up in its first quarantine
 	if g.oneIn(8) {
 		p.FenceIdleTTL = 300 * ms
 	}
@@ -14,8 +19,8 @@ func (g *generator) addEnvironment(p *Plan) {
 			p.Offsets = append(p.Offsets, g.skew())
 		}
 	}
-	// Assumption "Membership": sets differ by one master, and with fewer than three there is no guard.
-	skewed, changing := g.oneIn(3), g.oneIn(3) && (p.Nodes > 3 || p.Nodes > 1 && !p.Guard)
+	// Assumption "Membership": sets differ by one master.
+	skewed, changing := g.oneIn(3), g.oneIn(3) && p.Nodes > 1
 	short := p.Guard && !g.oneIn(3)
 	for i := range p.Clients {
 		c := &p.Clients[i]
@@ -28,6 +33,8 @@ func (g *generator) addEnvironment(p *Plan) {
 		}
 	}
 	switch {
+	case p.Guard && p.Clients[0].Callers[0][0].Lock.Kind == node.Mutex && g.oneIn(4):
+		g.planLateHandover(p)
 	case p.Guard && g.oneIn(2):
 		g.planBareMajority(p)
 	case p.Guard:
@@ -90,7 +97,7 @@ func (g *generator) planBareMajority(p *Plan) {
 	for _, i := range masters[p.quorumOf(0):] {
 		p.Faults = append(p.Faults, Fault{For: 2 * restart, Kind: Cut, Node: i})
 	}
-	if g.oneIn(3) {
+	if len(masters) > 1 && g.oneIn(3) {
 		p.Faults = append(p.Faults, Fault{At: restart, For: g.upTo(10 * time.Second), Kind: Cut, Client: -1, Node: masters[1]})
 	}
 	p.Deployed = true
@@ -100,7 +107,7 @@ func (g *generator) planBareMajority(p *Plan) {
 // planHighLatency makes round trips take over a second, within the node timeout. There is only one caller, because
 // waiting assumes shorter round trips ("Latency").
 func (g *generator) planHighLatency(p *Plan) {
-	p.Timeout, p.Guard, p.Deployed = 5*time.Second, p.Nodes > 1, true
+	p.Timeout, p.Guard, p.Deployed = 5*time.Second, true, true
 	task := Task{
 		Lock: g.lock(), TTL: time.Minute, Extend: true,
 		Actions: []Action{{Kind: Extend, TTL: time.Minute}, {After: time.Minute}},

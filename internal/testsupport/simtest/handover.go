@@ -32,12 +32,39 @@ func (g *generator) addHandovers(p *Plan) {
 	for _, task := range detaching {
 		spread := []time.Duration{ms, 100 * ms, 2 * task.TTL}[g.IntN(3)]
 		for range g.IntN(4) {
-			next := g.task()
-			next.After, next.Lock, next.Client = g.upTo(spread), task.Lock, g.IntN(len(p.Clients))
-			next.TTL, next.Actions, next.MinHold, next.Abandon = g.uniqueTTL(task.TTL), []Action{{After: g.upTo(300 * ms)}}, 0, false
-			task.Successors = append(task.Successors, next)
+			g.addSuccessor(p, task, g.upTo(spread), task.TTL)
 		}
 	}
+}
+
+func (g *generator) addSuccessor(p *Plan, task *Task, after, ttl time.Duration) {
+	next := g.task()
+	next.After, next.Lock, next.Client = after, task.Lock, g.IntN(len(p.Clients))
+	next.TTL, next.Actions, next.MinHold, next.Abandon = g.uniqueTTL(ttl), []Action{{After: g.upTo(300 * ms)}}, 0, false
+	task.Successors = append(task.Successors, next)
+}
+
+// planLateHandover detaches a long lock and restarts the masters in turn, so that its successors find only copies. Some
+// of them race, and the others come before or after. The last client waits for the lock, and so resolves the
+// quarantines.
+func (g *generator) planLateHandover(p *Plan) {
+	const interval = 4 * time.Second
+	lock, total := p.Clients[0].Callers[0][0].Lock, time.Duration(p.Nodes+1)*interval
+	task := Task{Lock: lock, TTL: g.uniqueTTL(total + interval), Wait: time.Second, Detach: true}
+	race, spread := g.upTo(total), []time.Duration{ms, 100 * ms}[g.IntN(2)]
+	for range 1 + g.IntN(3) {
+		g.addSuccessor(p, &task, race+g.upTo(spread), g.ttl())
+		g.addSuccessor(p, &task, race+g.upTo(total-race+1), g.ttl())
+	}
+	for i := range p.Clients {
+		p.Clients[i].MaxTTL, p.Clients[i].Callers = time.Second, nil
+	}
+	p.Clients[0].Callers = []Caller{{task}}
+	p.Clients[len(p.Clients)-1].Callers = []Caller{{{After: time.Second, Lock: lock, TTL: g.ttl(), Wait: total}}}
+	for i, master := range g.Perm(p.Nodes) {
+		p.Faults = append(p.Faults, Fault{At: time.Second + time.Duration(i)*interval, For: g.upTo(500 * ms), Kind: Wipe, Node: master})
+	}
+	p.Deployed = true
 }
 
 // detach detaches the lease and starts the task's successors.

@@ -1,23 +1,27 @@
--- Takes the locks over from a detached holder, if that holder has all of them. It continues grant.lua, and replies like
--- acquire.lua.
+-- Takes the locks over from a detached holder, if that holder has each of them or a copy of it. It continues grant.lua,
+-- and replies like acquire.lua.
 
 local detached, detachedTombstone, tombstoneTTL = ARGV[8], KEYS[copies + names + 1], ARGV[9]
 
 for i = 1, names do
-  local other = redis.call('GET', KEYS[locks + i])
-  if other ~= detached and other ~= holder then
-    return {CODE_REFUSED, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1, 0, 0}
-  end
+  local other, copied = redis.call('GET', KEYS[locks + i]), false
   for _, copy in ipairs(copiesIn(KEYS[copies + i], now, holder)) do
-    -- Another holder's copy shows that the detached lock has ended, and was only reloaded from an outdated file.
+    -- Another holder's copy shows that the detached lock has ended, even if an outdated file has brought it back.
     if copy.holder ~= detached then
       return {CODE_REFUSED, copy.holder, copy.left, i - 1, 0, 0}
     end
+    copied = true
+  end
+  if other ~= detached and other ~= holder and (other or not copied) then
+    return {CODE_REFUSED, other or '', redis.call('PTTL', KEYS[locks + i]), i - 1, 0, 0}
   end
 end
-redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL) -- a delayed repair must not make the handle valid again
+
+-- Nothing may remain here that a second call could replace (I11), and a delayed repair must not restore it.
+redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL)
 for i = 1, names do
-  if redis.call('GET', KEYS[locks + i]) == detached then -- a delayed call must not shorten the new holder's TTL
+  redis.call('ZREM', KEYS[copies + i], 'W ' .. detached)
+  if redis.call('GET', KEYS[locks + i]) ~= holder then -- a delayed call must not shorten the new holder's TTL
     redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
   end
 end

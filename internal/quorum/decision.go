@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -33,6 +34,7 @@ type purpose uint8
 const (
 	maintain purpose = iota // anything but a round of an acquire
 	take                    // the first round of an acquire
+	retake                  // the same for a try that has split the vote before
 	takeOver                // the first round of an acquire that replaces a detached claim
 	lastSlot                // the one slot that a minority had free in an otherwise full semaphore
 	complete                // a slot or token for a lock that a majority has found free
@@ -67,9 +69,9 @@ func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
 		return Taken
 	case p == takeOver:
 		return Lost // a majority either lacked the detached claim, or loses it in the rollback
-	case t.majorityRefused() && t.granted == 0:
-		// The caller can leave the lock to the attempts that it met. Each has a grant, so it does not take this
-		// branch, and goes on until one of them wins.
+	case p != retake && t.majorityRefused() && t.granted == 0:
+		// The caller can leave the lock to the attempts that it met. Each of them has a grant, so it will see a split
+		// and go on until there is a winner.
 		return Taken
 	default:
 		return Split
@@ -77,11 +79,15 @@ func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
 }
 
 // hasBlocker reports whether a majority has refused for one cause: the same holder, shared holders, or waiters ahead.
-// One minimum hold suffices, as only a winner leaves it.
 func hasBlocker(votes []node.Vote) bool {
 	return slices.ContainsFunc(votes, func(v node.Vote) bool {
-		sameCause := func(o node.Vote) bool { return o.Reason == v.Reason && (o.Holder == v.Holder || o.Shared && v.Shared) }
-		blocks := v.Reason == node.Held || v.Reason == node.Ahead
-		return blocks && Majority(votes, sameCause) || strings.HasPrefix(v.Holder, node.ReleasedPrefix)
+		holder, minHold := strings.CutPrefix(v.Holder, node.ReleasedPrefix)
+		return (v.Reason == node.Held || v.Reason == node.Ahead) && Majority(votes, func(o node.Vote) bool {
+			if o.Verdict == node.Unknown {
+				// Only a winner leaves a minimum hold, so the rest of its majority may be on the nodes that have failed.
+				return minHold && !errors.Is(o.Err, ErrNotAwaited)
+			}
+			return o.Reason == v.Reason && (o.Holder == v.Holder || o.Holder == holder || o.Shared && v.Shared)
+		})
 	})
 }

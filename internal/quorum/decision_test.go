@@ -53,7 +53,9 @@ func TestDecide(t *testing.T) {
 		{take, "A A down", Taken, Taken},
 		{take, "A+ B+ ok", Taken, Taken},
 		{take, "ahead ahead ok", Taken, Taken},
+		{take, "A- A ok", Taken, Taken},
 		{take, "A- ok down", Taken, Taken},
+		{retake, "A A down", Taken, Taken},
 
 		// A majority refuses, and the caller has no grant.
 		{take, "A B down", Taken, Taken},
@@ -62,6 +64,8 @@ func TestDecide(t *testing.T) {
 		// The lock may be free.
 		{take, "A B ok", Split, Split},
 		{take, "A ok down", Split, Split},
+		{take, "A- B ok", Split, Split},    // a minimum hold that has ended on the others
+		{retake, "A B down", Split, Split}, // perhaps its own attempt, and one that has given way to that
 		{take, "A ahead ok", Split, Split},
 		{take, "A+ B ok", Split, Split},
 		{take, "A A B ok ok", Split, Split},

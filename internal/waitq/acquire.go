@@ -2,6 +2,7 @@ package waitq
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -39,8 +40,11 @@ func (m *Manager) Try(ctx context.Context, req quorum.Request, deadlocked func([
 		req.Holder = quorum.NewHolder(m.config.Label)
 		claim, res := m.config.Engine.Acquire(ctx, req)
 		if res.Decision != quorum.Interrupted || splits == 1 {
-			last = res
+			last, req.Hint = res, res.Hint
 		}
+		// All that can be ahead of an unfair caller is a brief reservation, for a waiter that may be unable to use it.
+		reserved := res.Decision == quorum.Taken && !req.Fair &&
+			slices.ContainsFunc(res.Votes, func(v node.Vote) bool { return v.Reason == node.Ahead })
 		switch {
 		case claim != nil:
 			return Outcome{Claim: claim, Result: res}
@@ -48,7 +52,7 @@ func (m *Manager) Try(ctx context.Context, req quorum.Request, deadlocked func([
 			return Outcome{Result: last, Stop: Canceled}
 		case !res.Outage() && deadlocked(res.Votes):
 			return Outcome{Result: res, Stop: Deadlock}
-		case res.Decision != quorum.Split:
+		case res.Decision != quorum.Split && !reserved:
 			return Outcome{Result: res}
 		case splits == 1:
 			firstSplit = time.Now()

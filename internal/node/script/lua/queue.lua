@@ -6,7 +6,7 @@
 --                             The waiter's client subscribes to CHANNEL
 --                'last'    -> the highest ticket number. It outlives the ticket, as the waiter may return
 --                '*'       -> mutex: the holder that caused the latest refusal
---                'permits' -> semaphore: a hint for wake-ups that only earlier versions write and read
+--                'permits' -> semaphore: the highest number of permits of any waiter
 --                'readers' -> read-write lock: all tickets with a lower number belong to readers
 --
 -- After an eviction or a restart, either key may be missing. A ticket without metadata in waiters counts as expired.
@@ -63,6 +63,8 @@ local function enqueue(queue, waiters, now, micros, waiter, number, mode, channe
   -- One call stores the ticket and updates the field of its primitive, if necessary: see the top of this file.
   if blocker then
     redis.call('HSET', waiters, 'last', last, waiter, metadata, '*', blocker)
+  elseif tonumber(mode) and tonumber(mode) > tonumber(redis.call('HGET', waiters, 'permits') or 0) then
+    redis.call('HSET', waiters, 'last', last, waiter, metadata, 'permits', mode)
   elseif mode == 'W' and tonumber(number) < tonumber(redis.call('HGET', waiters, 'readers') or 0) then
     redis.call('HSET', waiters, 'last', last, waiter, metadata, 'readers', number)
   else

@@ -88,7 +88,7 @@ func TestAutoExtend_SurvivesShortOutage(t *testing.T) {
 				for _, n := range cl.Nodes {
 					fail(n)
 				}
-				time.Sleep(6 * time.Second)
+				time.Sleep(5 * time.Second) // restarted masters abstain for another second
 				for _, n := range cl.Nodes {
 					n.Start()
 					n.Thaw()

@@ -1,7 +1,9 @@
 package script
 
 import (
-	"strconv"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/redquorum/locks/internal/node"
 )
@@ -15,9 +17,10 @@ const (
 	releaseKeys = 4
 )
 
-var batch = fromText(
-	asFunction("acquire", scripts[node.Mutex][node.Acquire])+asFunction("release", scripts[node.Mutex][node.Release])+
-		source("clock fence horizon token mutex/batch"), nil, nil)
+var batch = fromText(strings.NewReplacer(
+	"ACQUIRE_SCRIPT", asFunction(scripts[node.Mutex][node.Acquire]),
+	"RELEASE_SCRIPT", asFunction(scripts[node.Mutex][node.Release]),
+).Replace(source("mutex/batch")), nil, nil)
 
 // isBatchable reports whether mutex/batch.lua can express op: the first attempt at a plain mutex, or its release.
 func isBatchable(op *node.Op) bool {
@@ -53,8 +56,7 @@ func NextBatch(ops []*node.Op) []*node.Op {
 // canJoinBatch reports whether op differs from the others in its name, and agrees on the shared arguments.
 func canJoinBatch(op *node.Op, others []*node.Op) bool {
 	for _, other := range others {
-		if op.Keys[0].Lock == other.Keys[0].Lock || op.Guard != other.Guard ||
-			op.Ticket != nil && other.Ticket != nil && op.Ticket.Channel != other.Ticket.Channel {
+		if op.Keys[0].Lock == other.Keys[0].Lock || op.Guard != other.Guard {
 			return false
 		}
 	}
@@ -67,41 +69,54 @@ func rowOf(op *node.Op) []any {
 	if op.Kind == node.Release {
 		return []any{k.Lock, k.Reservation, k.Queue, k.Waiters, op.Holder}
 	}
-	options := strconv.AppendInt(make([]byte, 0, 64), op.TTL.Milliseconds(), 10)
-	options = strconv.AppendInt(append(options, ' '), op.CounterTTL.Milliseconds(), 10)
-	if op.Ticket != nil {
-		options = append(options, " W"...)
-	}
 	return []any{
-		k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters,
-		op.Holder, op.Floor, string(options),
+		k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters, op.Holder, op.Floor,
 	}
+}
+
+// settings are the arguments that the acquires of a batch often share.
+type settings struct {
+	ttl, counterTTL time.Duration
+	channel         string
+}
+
+func settingsOf(op *node.Op) settings {
+	s := settings{ttl: op.TTL, counterTTL: op.CounterTTL}
+	if op.Ticket != nil {
+		s.channel = op.Ticket.Channel
+	}
+	return s
 }
 
 // addBatch appends the keys and arguments of mutex/batch.lua.
 func (w *Writer) addBatch(ops []*node.Op) {
-	acquires, releases := make([][]any, 0, maxBatch), make([][]any, 0, maxBatch)
-	var channel string
+	acquires, releases, all := make([][]any, 0, maxBatch), make([][]any, 0, maxBatch), make([]settings, 0, maxBatch)
 	for _, op := range ops {
 		if row := op.Args(rowOf); op.Kind == node.Acquire {
-			acquires = append(acquires, row)
+			acquires, all = append(acquires, row), append(all, settingsOf(op))
 		} else {
 			releases = append(releases, row)
 		}
-		if op.Ticket != nil {
-			channel = op.Ticket.Channel
-		}
 	}
-	if len(acquires) > 0 {
-		guardKeys(ops[0], w)
+	if g := ops[0].Guard; len(acquires) > 0 && g.Enabled() {
+		w.addInterned(g.DetectedAt, g.Record, g.Horizon)
 	}
 	w.addColumns(acquires, 0, acquireKeys)
 	w.addColumns(releases, 0, releaseKeys)
 	w.endKeys()
-	w.add(len(acquires), len(releases))
+	if len(all) > 1 && !slices.ContainsFunc(all, func(s settings) bool { return s != all[0] }) {
+		w.add(-len(all))
+		all = all[:1]
+	} else if len(all) > 0 {
+		w.add(len(all))
+	}
 	if len(acquires) > 0 {
-		w.addInterned(quarantinePolicy(ops[0]), channel)
+		w.addInterned(quarantinePolicy(ops[0]))
 		w.addColumns(acquires, acquireKeys, len(acquires[0]))
+	}
+	for _, s := range all {
+		w.add(s.ttl.Milliseconds(), s.counterTTL.Milliseconds())
+		w.addInterned(s.channel)
 	}
 	w.addColumns(releases, releaseKeys, releaseKeys+1)
 }

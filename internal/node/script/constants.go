@@ -60,6 +60,7 @@ var constants = map[string]any{
 	"PTTL_MISSING":        pttlMissing,
 
 	"RELEASED_PREFIX": node.ReleasedPrefix,
+	"MILLIS_DIGITS":   13, // of a time in ms. A clock that shows fewer only makes mutex/batch.lua take the general path
 	"RUN_ID_LENGTH":   40, // of run_id in INFO
 
 	"TICKET_TTL":         node.TicketTTL.Milliseconds(),

@@ -40,7 +40,7 @@ var resumeLong = withIndex(resume, "long/update")
 
 // withIndex wraps step in the named file, which maintains the index: see long/step.lua.
 func withIndex(step *Script, name string) *Script {
-	text := asFunction("step", step) + source("clock copies long/index long/step "+name)
+	text := "local step = " + asFunction(step) + source("clock copies long/index long/step "+name)
 	return fromText(text, concat(step.keys, indexKeys, copyKeys), concat(indexArgs, step.args))
 }
 

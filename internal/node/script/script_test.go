@@ -24,7 +24,7 @@ func TestScripts_UseNoUndefinedGlobals(t *testing.T) {
 			all[fmt.Sprintf("long %v %v", p, kind)] = longScripts[p][kind]
 		}
 	}
-	defined := strings.Fields("KEYS ARGV redis math string ipairs pairs pcall tonumber type unpack")
+	defined := strings.Fields("KEYS ARGV redis math string ipairs pairs pcall select tonumber type unpack")
 	state := lua.NewState()
 	defer state.Close()
 	for name, s := range all {

@@ -39,6 +39,4 @@ func source(names string) string {
 }
 
 // asFunction turns a script into a Lua function of its keys and arguments.
-func asFunction(name string, s *Script) string {
-	return "local function " + name + "(KEYS, ARGV)\n" + s.Text + "end\n"
-}
+func asFunction(s *Script) string { return "function(KEYS, ARGV)\n" + s.Text + "end\n" }

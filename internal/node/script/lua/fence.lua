@@ -1,8 +1,8 @@
 -- storeCounter stores value, a number or its text, in a fence counter. The counter's TTL becomes the longer of its
 -- current one and ttl (ms, as text; '0': no expiry). Text is cheaper, because formatting a number costs as much as a
--- call. missing saves a call if the counter is known not to exist.
-local function storeCounter(counter, value, ttl, missing)
-  local left = missing and PTTL_MISSING or redis.call('PTTL', counter)
+-- call.
+local function storeCounter(counter, value, ttl)
+  local left = redis.call('PTTL', counter)
   local text = value
   if type(value) == 'number' then
     text = string.format('%.0f', value) -- exact below 2^53; the default format is not

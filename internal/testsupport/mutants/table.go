@@ -23,6 +23,6 @@ const (
 // Detectors that several mutants share.
 var (
 	edgeCases      = test(memnode, "TestConformance_EdgeCases")
-	batchScripts   = test(memnode, "TestBatch_MatchesGeneralScripts")
+	batchScripts   = test(memnode, "TestBatch_.*")
 	batchTransport = test(redisnode, "TestBatch_.*")
 )

@@ -3,7 +3,6 @@ package redisnode
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,9 +18,20 @@ type clientConn struct {
 	replies chan noRetryCmd
 }
 
-func (n *Node) newClientConn(ctx context.Context) (conn, error) {
+// newClientConn returns a connection for the calls that q sends to shard. It first makes go-redis log in there, as that
+// may take longer than a call is allowed to, and so that the calls to a dead shard fail at once and are not in doubt.
+func (n *Node) newClientConn(q *sendQueue, shard redis.Cmdable) (conn, error) {
+	ctx, finish := q.withLoginTimeout(q.ctx)
+	defer finish()
+	go n.reloadSlotsUntil(ctx) // the client's own timeouts may be far longer than a failover
+	ping := shard.Pipeline()   // which may have a pool of its own
+	_ = ping.Process(ctx, noRetryCmd{redis.NewCmd(ctx, "ping")})
+	if _, err := ping.Exec(ctx); err != nil && !isServerError(err) { // an error reply is left to the calls
+		n.reloadSlotsAfter(err)
+		return nil, n.addRemedy(err)
+	}
 	replies := make(chan noRetryCmd, maxInflight)
-	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: ctx, node: n, replies: replies}, nil
+	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: q.ctx, node: n, replies: replies}, nil
 }
 
 // Send buffers a command. It copies args, because a user's hook may retain the command.
@@ -37,6 +47,7 @@ func (c *clientConn) Flush() error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.node.queue.timeout)
 	defer cancel()
 	_, err := c.Exec(ctx)
+	c.node.reloadSlotsAfter(err)
 	for _, cmd := range c.sent {
 		c.replies <- cmd
 	}
@@ -53,9 +64,6 @@ func (c *clientConn) Receive() (any, error) {
 	reply, err := cmd.Result()
 	if errors.Is(err, redis.Nil) {
 		return nil, nil //nolint:nilnil // as redigo does
-	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil, errNoReply
 	}
 	return reply, c.node.addRemedy(err)
 }

@@ -39,6 +39,7 @@ func TestClientConn_TimesOut(t *testing.T) {
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // no read timeout
 	t.Cleanup(func() { _ = user.Close() })
 	n := serve(t, Wrap("user", user, shortTimeout))
+	awaitReply(t, n)
 	s.Freeze()
 	defer s.Thaw()
 	a := newVoteRecorder()
@@ -59,7 +60,8 @@ func TestClientConn_DisablesClusterRetries(t *testing.T) {
 		},
 	})
 	defer client.Close()
-	p, err := serve(t, Wrap("cluster", client, timeout)).newClientConn(t.Context())
+	n := serve(t, Wrap("cluster", client, timeout))
+	p, err := n.newClientConn(n.queue, client)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,17 @@
 package redisnode
 
 import (
+	"context"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -74,5 +79,141 @@ func TestCluster_WakesOneWaiter(t *testing.T) {
 		if called := s.Calls("publish"); called != want {
 			t.Errorf("%d waiters were woken, want %d", called, want)
 		}
+	}
+}
+
+// shardOver returns a cluster client that divides the slots among the servers that shards returns. Unlike a real
+// cluster, they need no time to agree. The client never reloads its slot map by itself.
+func shardOver(t *testing.T, opt redis.ClusterOptions, shards func() []*redistest.Server) *redis.ClusterClient {
+	t.Helper()
+	opt.ClusterStateReloadInterval = time.Hour
+	opt.ClusterSlots = func(context.Context) (slots []redis.ClusterSlot, _ error) {
+		servers := shards()
+		for i, s := range servers {
+			size := 16384 / len(servers)
+			slots = append(slots, redis.ClusterSlot{
+				Start: i * size, End: (i+1)*size - 1, Nodes: []redis.ClusterNode{{Addr: s.Addr}},
+			})
+		}
+		return slots, nil
+	}
+	cluster := redis.NewClusterClient(&opt)
+	t.Cleanup(func() { _ = cluster.Close() })
+	return cluster
+}
+
+func awaitReply(t *testing.T, n node.Node) {
+	t.Helper()
+	redistest.Eventually(t, "the master replies", func() bool { return verify(n) == nil })
+}
+
+func TestCluster_FollowsFailover(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*redistest.Server){
+		"crash": (*redistest.Server).Kill, "hang": (*redistest.Server).Freeze,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 2)
+			var master atomic.Int32
+			opt := redis.ClusterOptions{ReadTimeout: shortTimeout, DialerRetries: 1}
+			cluster := shardOver(t, opt, func() []*redistest.Server { return servers[master.Load():][:1] })
+			n := serve(t, Wrap("cluster", cluster, shortTimeout))
+			awaitReply(t, n)
+			fail(servers[0])
+			defer servers[0].Kill() // closing the client could wait forever for a read from a frozen server
+			// Until the failover, rounds must not wait for this shard, although the others keep replying.
+			redistest.Eventually(t, "calls fail without being sent", func() bool {
+				return nodetest.Ask(n, op(node.Verify, "x", "a")).Delivery == node.Unsent
+			})
+			master.Store(1)
+			awaitReply(t, n)
+		})
+	}
+}
+
+func TestCluster_FollowsFailoverDuringLogin(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2)
+	var master atomic.Int32
+	opt := redis.ClusterOptions{ReadTimeout: time.Hour}
+	n := serve(t, Wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers[master.Load():][:1] }),
+		shortTimeout))
+	servers[0].Freeze()
+	defer servers[0].Kill()
+	if verify(n) == nil {
+		t.Fatal("the frozen shard has replied")
+	}
+	master.Store(1)
+	awaitReply(t, n)
+}
+
+func TestCluster_ReconnectReachesShards(t *testing.T) {
+	servers := redistest.Start(t, 1)
+	var refuse atomic.Bool
+	opt := redis.ClusterOptions{CredentialsProviderContext: func(context.Context) (user, password string, err error) {
+		if refuse.Load() {
+			err = errConnLost
+		}
+		return "", "", err
+	}}
+	n := serve(t, Wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers }), timeout))
+	refuse.Store(true)
+	if verify(n) == nil {
+		t.Fatal("the shard is not down")
+	}
+	refuse.Store(false)
+	n.Reconnect()
+	if err := verify(n); err != nil {
+		t.Errorf("the shard is still remembered as down: %v", err)
+	}
+}
+
+func TestCluster_SlowLoginGetsThrough(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1)
+	opt := redis.ClusterOptions{ContextTimeoutEnabled: true}
+	opt.CredentialsProviderContext = func(ctx context.Context) (user, password string, err error) {
+		select {
+		case <-time.After(2 * shortTimeout):
+		case <-ctx.Done():
+		}
+		return "", "", ctx.Err()
+	}
+	cluster := shardOver(t, opt, func() []*redistest.Server { return servers })
+	awaitReply(t, serve(t, Wrap("cluster", cluster, shortTimeout)))
+}
+
+func TestCluster_ProbeReportsWorstShard(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2, "--appendonly", "yes")
+	cluster := shardOver(t, redis.ClusterOptions{DialerRetries: 1}, func() []*redistest.Server { return servers })
+	n := serve(t, Wrap("cluster", cluster, timeout))
+	probe := func() node.Vote { return nodetest.Ask(n, &node.Op{Kind: node.Probe, Guard: batchGuard}) }
+	want := func(field, value string) {
+		t.Helper()
+		if v := probe(); v.Server == nil || v.Server.Info[field] != value {
+			t.Fatalf("%+v, want %s:%s", v, field, value)
+		}
+	}
+	want("maxmemory_policy", "noeviction")
+	want("aof_enabled", "1")
+	other := servers[0] // the shard that does not run the probe
+	if other.Calls("eval") > 0 {
+		other = servers[1]
+	}
+
+	other.DB.ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru")
+	want("maxmemory_policy", "allkeys-lru")
+	other.DB.ConfigSet(t.Context(), "appendonly", "no")
+	want("aof_enabled", "0")
+	host, port, _ := strings.Cut(other.Addr, ":")
+	redistest.Start(t, 1, "--replicaof", host, port)
+	redistest.Eventually(t, "the replica is reported", func() bool {
+		return probe().Server.Info["connected_slaves"] == "1"
+	})
+	other.Kill()
+	if err := probe().Err; err == nil || !strings.Contains(err.Error(), port+": dial") {
+		t.Errorf("%v, want an error that names the dead shard", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
@@ -37,20 +38,16 @@ func (p *tokenProvider) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 func (p *tokenProvider) renew(password string) {
 	p.mu.Lock()
 	p.password = password
-	listeners := slices.Clone(p.listeners)
 	p.mu.Unlock()
-	for _, l := range listeners {
+	for _, l := range p.subscribers() {
 		l.OnNext(auth.NewBasicCredentials("x", password))
 	}
 }
 
-func (p *tokenProvider) wantListeners(t *testing.T, want int) {
-	t.Helper()
+func (p *tokenProvider) subscribers() []auth.CredentialsListener {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.listeners) != want {
-		t.Errorf("%d subscriptions, want %d", len(p.listeners), want)
-	}
+	return slices.Clone(p.listeners)
 }
 
 // Azure and AWS issue tokens that last an hour or less, and close a connection when its token expires.
@@ -87,20 +84,32 @@ func TestCredentials_ApplyToNewConnections(t *testing.T) {
 		e.wantUp(t)
 		works()
 	}
-	p.wantListeners(t, 1)
-	_ = n.Close()
-	p.wantListeners(t, 0)
+	redistest.Eventually(t, "one subscription remains", func() bool { return len(p.subscribers()) == 1 })
+	if _ = n.Close(); len(p.subscribers()) > 0 {
+		t.Error("a subscription has outlived the node")
+	}
 }
 
-func TestCredentials_ResubscribesAfterError(t *testing.T) {
-	p := &tokenProvider{password: "one"}
-	s := &credentialStream{provider: p}
-	for _, want := range []string{"one", "two"} {
-		if _, password, err := s.latest(t.Context()); password != want || err != nil {
-			t.Errorf("password %q, %v, want %q", password, err, want)
+// After an error, Azure's provider notifies nobody until all have unsubscribed, which its other users may never do.
+func TestCredentials_SurviveFailedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(tokenProvider)
+		n := new(pipeServer).open(t, redis.Options{StreamingCredentialsProvider: p})
+		wantReply(t, n, 0)
+		p.subscribers()[0].OnError(errors.New("renewal failed"))
+		synctest.Wait()
+		if len(p.subscribers()) > 0 {
+			t.Error("the node keeps the provider from resuming")
 		}
-		p.wantListeners(t, 1)
-		p.password = "two"
-		p.listeners[0].OnError(errors.New("renewal failed"))
-	}
+		for _, want := range []string{"one", "two"} {
+			p.password = want
+			if _, password, err := n.streamedCredentials(t.Context()); password != want || err != nil {
+				t.Errorf("password %q, %v, want %q", password, err, want)
+			}
+			synctest.Wait()
+			if len(p.subscribers()) != 1 {
+				t.Errorf("%d subscriptions, want 1", len(p.subscribers()))
+			}
+		}
+	})
 }

@@ -17,7 +17,8 @@ import (
 )
 
 // redialDelay is how long a dial may hang before another starts in parallel. The kernel retransmits a lost SYN only
-// after a second, by which time the network may long have recovered.
+// after a second, by which time the network may long have recovered, and a dial to a master whose host is gone would
+// outlast the failover.
 const redialDelay = 100 * time.Millisecond
 
 // maxDials bounds the concurrent dials of one dialer.
@@ -27,7 +28,11 @@ const maxDials = 4
 // go-redis takes 45 s to give up on a hung Sentinel, and starts over if it is interrupted.
 const discoveryTimeout = 2 * time.Minute
 
-var errSentinel = errors.New("no answer from the Sentinel, or from the address that it names: check the Sentinels")
+var (
+	// errSentinel marks the errors of a dial that the Sentinels have not directed to a master.
+	errSentinel       = errors.New("check the Sentinels")
+	errSilentSentinel = fmt.Errorf("no answer from the Sentinel, or from the address that it names: %w", errSentinel)
+)
 
 // dialer opens connections to one node, one at a time.
 type dialer struct {
@@ -65,7 +70,7 @@ func (d *dialer) stallError() error {
 	case d.connected.Load():
 		return errSlowLogin
 	case d.addr == FailoverAddr:
-		return errSentinel
+		return errSilentSentinel
 	case d.resolving.Load():
 		return fmt.Errorf("the DNS lookup for %s timed out: check the name server", d.addr)
 	default:
@@ -160,13 +165,22 @@ func (d *dialer) dialHedged(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// markSentinelError adds errSentinel to the error of a dial that failed at the Sentinels.
+// markSentinelError adds errSentinel and the remedy to the error of a dial that failed at the Sentinels.
 func (d *dialer) markSentinelError(err error) error {
 	_, fromMaster := err.(*net.OpError) //nolint:errorlint // go-redis wraps a Sentinel's errors, but not the master's
-	if err == nil || fromMaster || d.addr != FailoverAddr {
+	switch {
+	case err == nil || fromMaster || d.addr != FailoverAddr:
 		return err
+	case isServerError(err) && redis.IsAuthError(err):
+		reply, _ := errors.AsType[redis.Error](err) // without go-redis's claim that the Sentinels are unreachable
+		return fmt.Errorf("%w: %w and their password: it goes before the host, as in "+
+			"redis+sentinel://:PASSWORD@host, or in FailoverOptions.SentinelPassword", reply, errSentinel)
+	case errors.Is(err, redis.Nil):
+		return fmt.Errorf("a Sentinel knows no master of this name: %w and master_name, "+
+			"or FailoverOptions.MasterName", errSentinel)
+	default:
+		return fmt.Errorf("%w: %w", errSilentSentinel, err)
 	}
-	return fmt.Errorf("%w: %w", errSentinel, err)
 }
 
 // allowDiscovery returns a context for dial, and postpones deadline while that dial looks for the master's address.

@@ -3,6 +3,7 @@ package redisnode
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -50,11 +51,16 @@ func isCrossSlot(err error) bool {
 	return replyContains(err, "CROSSSLOT") || replyContains(err, "same slot")
 }
 
-// addRemedy adds the remedy to error replies that do not name it.
+// addRemedy adds the remedy to errors that do not name it.
 func (n *Node) addRemedy(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case n.client != nil && errors.Is(err, os.ErrDeadlineExceeded):
+		return errNoReply
+	case redis.IsAuthError(err) && n.queue.failover:
+		return fmt.Errorf("%w: check the master's password: it goes in password= or REDLOCK_PASSWORD, or in "+
+			"FailoverOptions.Password; one before the host is for the Sentinels", err)
 	case replyContains(err, "NOPERM") && replyContains(err, " key"):
 		locks := "*"
 		if n.registry.Prefix != "" {

@@ -159,6 +159,8 @@ func startSubscribeServer(t *testing.T, pieces ...string) (addr string) {
 			switch strings.ToLower(in.Text()) {
 			case "hello":
 				_, _ = io.WriteString(conn, "-ERR unknown command\r\n")
+			case "ping":
+				_, _ = io.WriteString(conn, "+PONG\r\n")
 			case "subscribe":
 				for _, piece := range pieces {
 					_, _ = io.WriteString(conn, piece)
@@ -241,4 +243,12 @@ func op(kind node.Kind, name, holder string) *node.Op {
 
 func call(to node.Receiver, kind node.Kind, name, holder string) *node.Call {
 	return &node.Call{Op: op(kind, name, holder), To: to}
+}
+
+// newSessionClient returns a client with the login settings of n that sends its commands over conn.
+func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client {
+	o := *n.loginClient.Options()
+	o.OnConnect, o.MaxRetries, o.PushNotificationProcessor = opt.OnConnect, -1, nil
+	o.Dialer = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+	return redis.NewClient(&o)
 }

@@ -3,6 +3,7 @@ package redisnode
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,35 +14,30 @@ import (
 // maxLoginTimeout caps the growth of the login timeout after slow logins.
 const maxLoginTimeout = time.Minute
 
-var errSlowLogin = errors.New("the login timed out: check the credentials provider, OnConnect and the master")
+var (
+	errSlowLogin         = errors.New("the login timed out: check the credentials provider, OnConnect and the master")
+	errProtectedSentinel = errors.New("the server has no EVAL, so this may be the port of a Sentinel: " +
+		"use the port of the master, or redis+sentinel://:PASSWORD@host:port?master_name=NAME")
+)
 
 // login connects, authenticates and identifies the server. go-redis performs the handshake, since it understands all of
 // the user's options. It cannot write while awaiting replies, so redigo then takes over to pipeline the commands.
 func (n *Node) login(ctx context.Context) (conn, error) {
-	identified, record := false, node.Record("")
-	opt := *n.opt
-	opt.OnConnect = func(ctx context.Context, conn *redis.Conn) (err error) {
-		if n.opt.OnConnect != nil { // first, since it may authenticate
-			if err := n.opt.OnConnect(ctx, conn); err != nil {
-				return err
-			}
-		}
-		record, err = n.registry.identify(ctx, conn, n)
-		identified = err == nil
-		return err
-	}
-	s, err := n.openSession(ctx, n.dialer, &opt)
+	s, err := n.openSession(ctx, n.dialer, n.opt)
 	if err != nil {
 		return nil, n.hello.diagnose(nil, err)
 	}
-	err = n.handshake(ctx, s, func(ctx context.Context) error {
-		if err := s.client.Ping(ctx).Err(); !identified || !isServerError(err) {
-			return err
+	var record node.Record
+	err = n.handshake(ctx, s, func(ctx context.Context) (err error) {
+		record, err = n.registry.identify(ctx, s.client, n)
+		if err == nil && redis.IsAuthError(s.pingErr) {
+			// A master would have asked for the password for the scripts too. Redis first rejects unknown commands.
+			return fmt.Errorf("%w: %w", s.pingErr, errProtectedSentinel)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, n.addRemedy(err)
 	}
 	_ = s.SetDeadline(time.Time{}) // clear the deadline left by go-redis
 	return &nodeConn{newRESPConn(s), n, record}, nil
@@ -60,15 +56,18 @@ func (c *nodeConn) Receive() (any, error) {
 	return reply, c.node.addRemedy(err)
 }
 
-// handshake calls first, which must send the first command on s and so make go-redis log in. On failure it closes s.
+// handshake logs in on s and then calls first, which completes the login. On failure it closes s.
 //
-// A user's credentials provider or OnConnect may hang and ignore its context, so first is abandoned when it times out.
+// A user's credentials provider or OnConnect may hang and ignore its context, so a login that times out is abandoned.
 func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context.Context) error) error {
-	ctx, finish := n.withLoginTimeout(ctx)
+	ctx, finish := n.queue.withLoginTimeout(ctx)
 	defer finish()
 	result := make(chan error)
 	n.background.Go(func() {
-		err := first(ctx)
+		err := s.logIn(ctx, n.queue.timeout)
+		if err == nil {
+			err = first(ctx)
+		}
 		select {
 		case result <- err:
 			if err == nil {
@@ -91,13 +90,13 @@ func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context
 
 // withLoginTimeout limits a login to one node timeout for each of its steps, or to twice the duration of the last login
 // if that is longer. A provider that is merely slow thus gets through, and one that hangs is retried ever less often.
-func (n *Node) withLoginTimeout(ctx context.Context) (_ context.Context, finish func()) {
+func (q *sendQueue) withLoginTimeout(ctx context.Context) (_ context.Context, finish func()) {
 	const steps = 8
 	began := time.Now()
-	adaptive := min(2*time.Duration(n.lastLogin.Load()), maxLoginTimeout)
-	ctx, cancel := context.WithTimeout(ctx, max(steps*n.queue.timeout, adaptive))
+	adaptive := min(2*time.Duration(q.lastLogin.Load()), maxLoginTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(steps*q.timeout, adaptive))
 	return ctx, func() {
 		cancel()
-		n.lastLogin.Store(int64(time.Since(began)))
+		q.lastLogin.Store(int64(time.Since(began)))
 	}
 }

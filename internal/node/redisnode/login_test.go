@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http/httptest"
@@ -183,5 +184,36 @@ func TestLogin_VotesNameServerProcess(t *testing.T) {
 	s.Restart()
 	if restarted := runID(); reconnected != first || restarted == first {
 		t.Errorf("run_id %q, then %q after reconnecting, and %q after a restart", first, reconnected, restarted)
+	}
+}
+
+func TestSentinel_ErrorsNameTheSetting(t *testing.T) {
+	t.Parallel()
+	master := redistest.Start(t, 1, "--requirepass", "master")[0]
+	sentinel := redistest.StartSentinelServer(t, master)
+	sentinel.ACL(t, "default resetpass >sentinel")
+	const forMaster, forSentinel = "password= or REDLOCK_PASSWORD", "before the host, as in"
+	for _, tt := range []struct{ name, sentinelPassword, password, want string }{
+		{"m0", "sentinel", "", forMaster},
+		{"m0", "sentinel", "wrong", forMaster},
+		{"m0", "", "master", forSentinel},
+		{"m0", "master", "master", forSentinel},
+		{"other", "sentinel", "master", "master_name"},
+	} {
+		client := redis.NewFailoverClient(&redis.FailoverOptions{
+			SentinelAddrs: []string{sentinel.Addr}, MasterName: tt.name,
+			SentinelPassword: tt.sentinelPassword, Password: tt.password,
+		})
+		n := serve(t, new(ServerRegistry).Open("master", client.Options(), timeout))
+		v := nodetest.Ask(n, op(node.Verify, "x", "a"))
+		if !strings.Contains(fmt.Sprint(v.Err), tt.want) || v.Permanent != (tt.name == "m0") {
+			t.Errorf("%+v: %v (permanent: %v)", tt, v.Err, v.Permanent)
+		}
+		_, _ = n.Close(), client.Close()
+	}
+
+	v := nodetest.Ask(openNode(t, sentinel), op(node.Acquire, "x", "a"))
+	if !errors.Is(v.Err, errProtectedSentinel) || !v.Permanent {
+		t.Errorf("the Sentinel as a master: %+v", v)
 	}
 }

@@ -22,7 +22,8 @@ func TestNoScript_CallIsNotReplayed(t *testing.T) {
 	rollback.Op.Rollback = true
 	p.send([]*node.Call{acquire, rollback})
 	p.pending.Wait()
-	if v, _ := acquire.Vote(); v.Delivery != node.Unsent || !errors.Is(v.Err, node.ErrTryAgain) || !acquire.MayBeStale() {
+	v, _ := acquire.Vote()
+	if v.Delivery != node.Unsent || !errors.Is(v.Err, node.ErrTryAgain) || !acquire.MayBeStale() {
 		t.Errorf("the acquire: %+v, want an unsent call that the engine repeats", v)
 	}
 	if keys := s.Keys("lock:*"); len(keys) > 0 {

@@ -39,9 +39,8 @@ type Node struct {
 	dialer      *dialer
 	slotMode    atomic.Int32
 	hello       helloHook
-	credentials credentialStream
-
-	lastLogin atomic.Int64 // duration of the last login, in nanoseconds
+	loginClient *redis.Client                      // see session
+	listener    atomic.Pointer[credentialListener] // see streamedCredentials
 
 	mu         sync.Mutex     // keeps new subscriptions and scans from racing with shutdown
 	background sync.WaitGroup // subscriptions, scans and handshakes
@@ -52,7 +51,6 @@ type Node struct {
 func (r *ServerRegistry) Open(name string, opt *redis.Options, timeout time.Duration) *Node {
 	optCopy := *opt
 	n := &Node{name: name, opt: &optCopy, dialer: newDialer(&optCopy, timeout), registry: r, shutdownTimeout: timeout}
-	n.credentials.provider = opt.StreamingCredentialsProvider
 	n.hello.useTLS = opt.TLSConfig != nil
 	n.queue = newSendQueue(context.Background(), timeout, n.login)
 	n.queue.stallError = n.dialer.stallError
@@ -61,7 +59,7 @@ func (r *ServerRegistry) Open(name string, opt *redis.Options, timeout time.Dura
 	if opt.ConnMaxIdleTime > 0 {
 		n.queue.maxIdle = min(n.queue.maxIdle, opt.ConnMaxIdleTime)
 	}
-	n.run = n.queue.run
+	n.run, n.loginClient = n.queue.run, n.newLoginClient()
 	return n
 }
 
@@ -103,8 +101,10 @@ func (n *Node) Serve(ctx context.Context) error {
 	go func() {
 		defer close(ended)
 		n.run()
-		n.credentials.close()
 		n.background.Wait()
+		if n.loginClient != nil {
+			_ = n.loginClient.Close()
+		}
 	}()
 	<-ctx.Done()
 	n.mu.Lock()

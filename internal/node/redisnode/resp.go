@@ -9,7 +9,7 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 )
 
-// respConn is a session that redigo has taken over after the handshake. Its go-redis client is no longer used.
+// respConn is a session that redigo has taken over after the handshake. go-redis no longer uses it.
 type respConn struct {
 	redigo.Conn
 	*session

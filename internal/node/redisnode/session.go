@@ -4,24 +4,30 @@ import (
 	"context"
 	"net"
 	"reflect"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// session is a connection together with a go-redis client that is bound to it.
+// session is a connection on which go-redis logs in.
+//
+// All sessions of a node share one go-redis client, since each client adds a pool name to the user's metrics. A session
+// is a [redis.PubSub] of that client, which is the only way to give it a connection that stays out of its pool.
 type session struct {
 	net.Conn
-	client *redis.Client
-	stop   func() bool
+	pubsub    *redis.PubSub
+	onConnect func(ctx context.Context, conn *redis.Conn) error // the user's; may be nil
+	stop      func() bool
+
+	// Set by logIn.
+	dialed  bool
+	client  *redis.Conn // runs commands on the connection
+	pingErr error       // an error reply to PING
 }
 
-// Close closes the connection first, since closing the client waits for a read in progress.
-func (s *session) Close() error {
-	s.stop()
-	_ = s.Conn.Close()
-	return s.client.Close()
-}
+// sessionKey is the context key under which the shared client's callbacks find the session that is logging in.
+type sessionKey struct{}
 
 // openSession dials a connection that is closed when ctx is done, so reads and writes need not watch ctx.
 func (n *Node) openSession(ctx context.Context, d *dialer, opt *redis.Options) (*session, error) {
@@ -29,30 +35,63 @@ func (n *Node) openSession(ctx context.Context, d *dialer, opt *redis.Options) (
 	if err != nil {
 		return nil, err
 	}
-	return &session{conn, n.newSessionClient(opt, conn), context.AfterFunc(ctx, func() { _ = conn.Close() })}, nil
+	return &session{
+		Conn: conn, pubsub: n.loginClient.Subscribe(ctx), onConnect: opt.OnConnect,
+		stop: context.AfterFunc(ctx, func() { _ = conn.Close() }),
+	}, nil
 }
 
-// newSessionClient returns a client that uses only conn, never retries and observes the node timeout. It skips the
-// optional parts of the handshake, which cost round trips and which old or managed servers reject. Of opt it copies
-// only what a login needs, and not, for example, client-side caching.
-func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client {
-	timeout, unused := n.dialer.timeout, make(chan net.Conn, 1)
-	unused <- conn
+// logIn sends the first command, which makes go-redis log in. An error reply is no failure, as PING may be denied.
+func (s *session) logIn(ctx context.Context, timeout time.Duration) error {
+	if err := s.pubsub.Ping(context.WithValue(ctx, sessionKey{}, s)); err != nil {
+		return err
+	}
+	_, err := s.pubsub.ReceiveTimeout(ctx, timeout)
+	if isServerError(err) {
+		s.pingErr, err = err, nil
+	}
+	return err
+}
+
+// Close closes the connection first, since closing the PubSub waits for a write in progress.
+func (s *session) Close() error {
+	s.stop()
+	err := s.Conn.Close()
+	_ = s.pubsub.Close()
+	return err
+}
+
+// dialSession hands go-redis the connection of the session that is logging in. It never reconnects.
+func dialSession(ctx context.Context, _, _ string) (net.Conn, error) {
+	s, ok := ctx.Value(sessionKey{}).(*session)
+	if !ok || s.dialed {
+		return nil, errConnLost
+	}
+	s.dialed = true
+	return s.Conn, nil
+}
+
+// onSessionConnect is the last step of go-redis's part of a login.
+func onSessionConnect(ctx context.Context, conn *redis.Conn) error {
+	s, _ := ctx.Value(sessionKey{}).(*session) // dialSession has found it
+	if s.client = conn; s.onConnect == nil {
+		return nil
+	}
+	return s.onConnect(ctx, conn)
+}
+
+// newLoginClient returns the client of the node's sessions, which never retries and observes the node timeout. It skips
+// the optional parts of the handshake, which cost round trips and which old or managed servers reject. Of the user's
+// options it copies only what a login needs, and not, for example, client-side caching.
+func (n *Node) newLoginClient() *redis.Client {
+	opt, timeout := n.opt, n.dialer.timeout
 	o := &redis.Options{
-		Network: opt.Network, Addr: opt.Addr, DB: opt.DB, ClientName: opt.ClientName, OnConnect: opt.OnConnect,
+		Network: opt.Network, Addr: opt.Addr, DB: opt.DB, ClientName: opt.ClientName,
 		Username: opt.Username, Password: opt.Password,
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
 
-		Dialer: func(context.Context, string, string) (net.Conn, error) {
-			select {
-			case conn := <-unused:
-				return conn, nil
-			default:
-				return nil, errConnLost
-			}
-		},
-		ReadTimeout: timeout, WriteTimeout: timeout, PoolTimeout: timeout, ContextTimeoutEnabled: true,
-		MaxRetries: -1, DialerRetries: 1, PoolSize: 1,
+		Dialer: dialSession, OnConnect: onSessionConnect,
+		ReadTimeout: timeout, WriteTimeout: timeout, ContextTimeoutEnabled: true, MaxRetries: -1,
 		Protocol:        2, // redigo supports only RESP2
 		DisableIdentity: true,
 
@@ -61,8 +100,8 @@ func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client
 			Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone,
 		},
 	}
-	if n.credentials.provider != nil {
-		o.CredentialsProviderContext = n.credentials.latest
+	if opt.StreamingCredentialsProvider != nil {
+		o.CredentialsProviderContext = n.streamedCredentials
 	}
 	setRecentOptions(o, opt)
 	c := redis.NewClient(o)
@@ -70,11 +109,11 @@ func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client
 	return c
 }
 
-// setRecentOptions sets the session client's options that not every supported version of go-redis has.
+// setRecentOptions sets the login client's options that not every supported version of go-redis has.
 func setRecentOptions(private, user *redis.Options) {
 	field := func(o *redis.Options, name string) reflect.Value { return reflect.ValueOf(o).Elem().FieldByName(name) }
 	if f := field(private, "PipelinePoolSize"); f.CanInt() {
-		f.SetInt(-1) // pipelines use the same connection
+		f.SetInt(-1) // no pool for pipelines
 	}
 	if f := field(private, "AuthEmptyPassword"); f.IsValid() {
 		f.Set(field(user, "AuthEmptyPassword"))

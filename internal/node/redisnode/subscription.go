@@ -130,19 +130,13 @@ func (s *subscription) runCallback(f func()) {
 
 // subscribe connects, subscribes and receives messages until the connection fails. It returns the cause.
 func (s *subscription) subscribe() error {
-	var pubsub *redis.PubSub
-	open := func(ctx context.Context, client redis.UniversalClient) error {
-		pubsub = client.Subscribe(ctx) // given a channel, this call would discard the error
-		err := pubsub.Subscribe(ctx, s.channel)
-		if err != nil {
-			_ = pubsub.Close()
-		}
-		return err
-	}
 	if s.dialer == nil {
 		ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 		defer cancel()
-		if err := open(ctx, s.node.client); err != nil {
+		pubsub := s.node.client.Subscribe(ctx) // given a channel, this call would discard the error
+		if err := pubsub.Subscribe(ctx, s.channel); err != nil {
+			_ = pubsub.Close()
+			s.node.reloadSlotsAfter(err)
 			return err
 		}
 		return s.receiveMessages(pubsub)
@@ -151,11 +145,12 @@ func (s *subscription) subscribe() error {
 	if err != nil {
 		return err
 	}
-	if err := s.node.handshake(s.ctx, sess, func(ctx context.Context) error { return open(ctx, sess.client) }); err != nil {
+	subscribe := func(ctx context.Context) error { return sess.pubsub.Subscribe(ctx, s.channel) }
+	if err := s.node.handshake(s.ctx, sess, subscribe); err != nil {
 		return err
 	}
 	defer func() { _ = sess.Close() }()
-	return s.receiveMessages(pubsub)
+	return s.receiveMessages(sess.pubsub)
 }
 
 // pubSubReply is a result of [redis.PubSub.Receive].

@@ -1,10 +1,8 @@
 package redlock
 
 import (
-	"context"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/redquorum/locks/internal/deadline"
 	"github.com/redquorum/locks/internal/drift"
@@ -102,22 +100,13 @@ func (c *Client) warnNoPubSub(master int, channel string, err error) {
 // isZero reports whether c is nil or was not made by a constructor.
 func (c *Client) isZero() bool { return c == nil || c.config == nil }
 
-func (c *Client) isClosed() bool {
+func (c *Client) isClosed() bool { return isDone(c.closed) }
+
+func isDone(c <-chan struct{}) bool {
 	select {
-	case <-c.closed:
+	case <-c:
 		return true
 	default:
 		return false
 	}
-}
-
-// sleep waits for d. It returns false if ctx is done or the client is closed first.
-func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-	case <-c.closed:
-	}
-	return false
 }

@@ -94,10 +94,7 @@ func (c *clientConfig) currentLogger() *slog.Logger { return cmp.Or(c.logger, sl
 
 // timeout is the node timeout of the client.
 func (c *clientConfig) timeout() time.Duration {
-	if c.nodeTimeout != 0 {
-		return c.nodeTimeout
-	}
-	return min(c.lock.ttl/10, maxNodeTimeout)
+	return cmp.Or(c.nodeTimeout, min(c.lock.ttl/10, maxNodeTimeout))
 }
 
 // complete derives the dependent settings. It returns a validation message, or "".
@@ -108,10 +105,7 @@ func (c *lockConfig) complete(client *clientConfig) string {
 		c.timeout = min(c.timeout, c.ttl/3)
 	}
 	c.ttl = c.ttl.Truncate(time.Millisecond) // as Redis gets it; the validity must not be longer
-	interval := c.interval
-	if interval == 0 {
-		interval = c.ttl / 3
-	}
+	interval := cmp.Or(c.interval, c.ttl/3)
 	lasts := c.ttl - drift.Allowance(c.ttl, client.driftFactor)
 	switch {
 	case c.problem != "":

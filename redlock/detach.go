@@ -110,8 +110,8 @@ func formatHandle(d quorum.Detached, keys []node.Keys) string {
 
 // parseHandle reverses formatHandle. Its errors do not quote the handle.
 func (ls *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
-	fields := strings.Split(handle, ".")
-	if len(fields) != 4 || fields[0] != handleVersion {
+	fields := strings.SplitN(handle, ".", 5)
+	if len(handle) > maxHandleLen || len(fields) != 4 || fields[0] != handleVersion {
 		return quorum.Detached{}, invalidError("resume", ls.name, "the handle is malformed, or from a later release")
 	}
 	holder, holderErr := base64.RawURLEncoding.DecodeString(fields[1])

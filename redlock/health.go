@@ -100,12 +100,15 @@ func healthOf(r quorum.Report) NodeHealth {
 	if r.Server == nil {
 		return NodeHealth{Err: r.Err}
 	}
-	info := r.Server.Info
+	info, id := r.Server.Info, ""
+	if redisnode.IsRunID(info["run_id"]) {
+		id = info["run_id"]
+	}
 	return NodeHealth{
 		Latency:    r.Latency,
 		Skew:       r.Skew,
 		Silent:     r.Quarantine,
-		ID:         info["run_id"],
+		ID:         id,
 		Role:       info["role"],
 		Mode:       cmp.Or(info["server_mode"], info["redis_mode"]), // Valkey has the first, Redis the second
 		Version:    cmp.Or(info["valkey_version"], info["redis_version"]),

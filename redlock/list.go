@@ -64,9 +64,9 @@ func (c *Client) List(ctx context.Context, pattern string) ([]LockInfo, error) {
 		return nil, err
 	}
 	var locks []LockInfo
-	broadcaster := c.engine.NewBroadcaster(c.config.timeout())
+	skipped := make([]error, len(c.engine.Nodes()))
 	for batch := range slices.Chunk(refs, listBatch) {
-		inUse, err := l.inspect(ctx, broadcaster, batch)
+		inUse, err := l.inspect(ctx, batch, skipped)
 		if err != nil {
 			return nil, err
 		}
@@ -146,7 +146,7 @@ func (l *listing) scanMaster(ctx context.Context, n node.Node) ([]string, error)
 }
 
 // inspect returns those of the locks that have holders or waiters.
-func (l *listing) inspect(ctx context.Context, broadcaster *quorum.Broadcaster, refs []node.LockRef) ([]LockInfo, error) {
+func (l *listing) inspect(ctx context.Context, refs []node.LockRef, skipped []error) ([]LockInfo, error) {
 	if !l.client.engine.BeginOp() {
 		return nil, l.newError(ErrClosed)
 	}
@@ -159,7 +159,7 @@ func (l *listing) inspect(ctx context.Context, broadcaster *quorum.Broadcaster, 
 		}
 	}
 	var locks []LockInfo
-	for i, votes := range broadcaster.Broadcast(ctx, ops) {
+	for i, votes := range l.client.engine.Survey(ctx, ops, l.client.config.timeout(), skipped) {
 		l.recordOutage(votes)
 		if s := specs[i].statusOf(votes); len(s.Holders) > 0 || s.Waiting > 0 {
 			locks = append(locks, LockInfo{Status: *s, Kind: kindOf(specs[i].primitive)})
@@ -183,11 +183,8 @@ func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
 
 // recordOutage sets l.outage unless a majority has answered. WRONGTYPE counts as an answer: the key is not a lock.
 func (l *listing) recordOutage(votes []node.Vote) {
-	answered := make([]bool, len(votes))
-	for i, v := range votes {
-		answered[i] = v.Err == nil || strings.Contains(v.Err.Error(), "WRONGTYPE")
-	}
-	if l.outage == nil && !quorum.HasMajority(answered) {
+	answered := func(v node.Vote) bool { return v.Err == nil || strings.Contains(v.Err.Error(), "WRONGTYPE") }
+	if l.outage == nil && !quorum.Majority(votes, answered) {
 		err := l.newError(ErrNoQuorum)
 		err.Votes = (&lockSpec{client: l.client}).nodeVotes(votes)
 		l.outage = err

@@ -38,6 +38,7 @@ const (
 	maxPrefixLen  = 1024
 	maxPatternLen = 4096
 	maxHolderLen  = 4096
+	maxHandleLen  = 1024
 	maxMasters    = 255
 
 	defaultRetryDelay = 200 * time.Millisecond
@@ -209,10 +210,11 @@ func WithLogger(l *slog.Logger) ClientOption {
 
 // WithRestartGuard sets whether a master that may have lost data, by a restart, flush or promotion, is quarantined: it
 // does not vote until the locks it may have granted have expired. Without the guard, a held lock can be granted again.
-// It is on by default with three or more masters, and cannot be enabled with one, because it relies on the others. See
-// [WithMaxTTL].
+// It is on by default with three or more masters, where the others keep granting locks meanwhile. With one or two, it
+// stops all new locks for [WithMaxTTL].
 //
-// A newly deployed set of masters votes immediately. Disable the guard in tests that flush their masters.
+// Several new masters vote immediately. A single one cannot tell that it is new, so its first use waits once. Disable
+// the guard in tests that flush their masters.
 //
 // The guard is off for a master that denies INFO or reports no run_id. It is off for all masters if one is a cluster or
 // checks hash slots, as many managed services do. Both cases are logged. Disable it explicitly behind a proxy that
@@ -221,13 +223,12 @@ func WithRestartGuard(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.guarded = &on })
 }
 
-// WithMaxTTL bounds the quarantine of a restarted master (see [WithRestartGuard]). Despite its name, it does not limit
-// any TTL. The default is 1 minute.
+// WithMaxTTL sets how long a master that has lost its data stays quarantined if the other masters cannot tell when its
+// locks end, as is always the case with one or two masters. See [WithRestartGuard]. Set it to the longest TTL or
+// [WithMinHold] that any client uses, unless that would be too long a pause. The default is 1 minute.
 //
-// A master that may have lost locks does not vote until those that last up to d have ended. The other masters know when
-// that is; if too few of them do, it waits for d. A lock that lasts longer, by its TTL or [WithMinHold], is copied from
-// the other masters instead, and blocks only its own name. It can be granted twice if no master that knows it replies
-// at that time. The log warns of such locks, once.
+// It does not limit any TTL. A lock that lasts longer is copied to that master from the others, and can be granted
+// twice if none that has it replies. The log warns of such locks, once.
 func WithMaxTTL(d time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) {
 		c.rejectOutOfRange("WithMaxTTL", d)
@@ -268,17 +269,9 @@ func (p RetryPolicy) problem() string {
 }
 
 func (p RetryPolicy) withDefaults() RetryPolicy {
-	if p.Delay == 0 {
-		p.Delay = defaultRetryDelay
-	}
-	if p.Jitter == 0 {
-		p.Jitter = p.Delay / 2
-	}
-	if p.Multiplier == 0 {
-		p.Multiplier = 1
-	}
-	if p.MaxDelay == 0 {
-		p.MaxDelay = max(defaultMaxDelay, p.Delay)
-	}
+	p.Delay = cmp.Or(p.Delay, defaultRetryDelay)
+	p.Jitter = cmp.Or(p.Jitter, p.Delay/2)
+	p.Multiplier = cmp.Or(p.Multiplier, 1)
+	p.MaxDelay = cmp.Or(p.MaxDelay, max(defaultMaxDelay, p.Delay))
 	return p
 }

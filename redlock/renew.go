@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -37,34 +36,25 @@ func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 	}
 	l.client.config.warnIfLong(ttl)
 	ttl = ttl.Truncate(time.Millisecond)
-	var last *Error
 	for {
-		retry, err := l.extendOnce(ctx, ttl)
-		if err == nil || !retry {
+		if err := l.beginOp(ctx, "extend"); err != nil {
 			return err
 		}
-		errors.As(err, &last)
-		if !l.client.sleep(ctx, extendRetryDelay(l.spec.config.interval, l.Validity())) {
-			causes := []error{ErrClosed}
-			if !l.client.isClosed() {
-				causes = causesOf(ctx)
-			}
-			failure := *last // a copy, as observers may have the original
-			failure.causes = slices.Concat(causes, last.causes)
-			return &failure
+		began := time.Now()
+		l.shortenDeadline(ttl)
+		res := l.claim.Extend(ctx, ttl)
+		err := l.finishExtension(ctx, began, res)
+		if res.Decision != quorum.NoQuorum && res.Decision != quorum.Late {
+			return err
+		}
+		select {
+		case <-time.After(extendRetryDelay(l.spec.config.interval, l.Validity())):
+		case <-l.client.closed:
+			return l.roundError("extend", res, ErrClosed, ErrNoQuorum)
+		case <-ctx.Done():
+			return l.roundError("extend", res, append(causesOf(ctx), ErrNoQuorum)...)
 		}
 	}
-}
-
-// extendOnce makes one attempt, and reports whether another may succeed.
-func (l *Lease) extendOnce(ctx context.Context, ttl time.Duration) (retry bool, err error) {
-	if err := l.beginOp(ctx, "extend"); err != nil {
-		return false, err
-	}
-	began := time.Now()
-	l.shortenDeadline(ttl)
-	res := l.claim.Extend(ctx, ttl)
-	return res.Decision == quorum.NoQuorum || res.Decision == quorum.Late, l.finishExtension(ctx, began, res)
 }
 
 // finishExtension applies and emits the result of an extension, and releases opSem.

@@ -51,7 +51,10 @@ func (c *Client) Shutdown(ctx context.Context) error {
 		return nil
 	}
 	if c.shutdown.Swap(true) {
-		return c.awaitShutdown(ctx)
+		if await(ctx, c.ended) {
+			return nil
+		}
+		return &Error{Op: "shutdown", causes: causesOf(ctx), reason: "an earlier Shutdown has not returned yet"}
 	}
 	defer close(c.ended)
 	close(c.closed)
@@ -68,18 +71,13 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// awaitShutdown waits for the first Shutdown.
-func (c *Client) awaitShutdown(ctx context.Context) error {
+// await blocks until done is closed or ctx is done. It reports whether done is closed, even if both have happened.
+func await(ctx context.Context, done <-chan struct{}) bool {
 	select {
-	case <-c.ended:
+	case <-done:
 	case <-ctx.Done():
-		select {
-		case <-c.ended: // both have happened, and select has chosen at random
-		default:
-			return &Error{Op: "shutdown", causes: causesOf(ctx), reason: "an earlier Shutdown has not returned yet"}
-		}
 	}
-	return nil
+	return isDone(done)
 }
 
 // endLeases cancels running functions, releases the other leases, and waits for the functions. It returns one result
@@ -157,15 +155,8 @@ func (l *Lease) cancelWork(closing context.Context) (returned <-chan struct{}) {
 // awaitWork waits until the function has returned and released the lock. If ctx is done first, the lock is left to
 // expire.
 func (l *Lease) awaitWork(ctx context.Context, returned <-chan struct{}) error {
-	select {
-	case <-returned:
+	if await(ctx, returned) {
 		return nil
-	case <-ctx.Done():
-	}
-	select {
-	case <-returned: // takes precedence if both are ready
-		return nil
-	default:
 	}
 	err := &Error{Op: "release", Name: l.spec.name, causes: causesOf(ctx)}
 	err.reason = fmt.Sprintf("its function has not returned, so the lock stays taken for up to %v", l.claim.LongestTTL())

@@ -91,8 +91,17 @@ func (ls *lockSpec) statusOf(votes []node.Vote) *Status {
 	slices.SortFunc(s.Holders, func(a, b Holder) int {
 		return cmp.Or(cmp.Compare(b.Nodes, a.Nodes), a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID))
 	})
-	if len(s.Holders) > 0 {
-		s.State = stateOf(s.Holders[0].Nodes, len(votes))
+	hasLeader := func(n NodeStatus) bool {
+		return slices.ContainsFunc(n.Holders, func(h Holder) bool { return h.ID == s.Holders[0].ID })
+	}
+	switch {
+	case len(s.Holders) == 0:
+	case s.Holders[0].Nodes == len(votes):
+		s.State = StateFull
+	case quorum.Majority(s.Nodes, hasLeader):
+		s.State = StatePartial
+	default:
+		s.State = StateSplit
 	}
 	return s
 }
@@ -105,11 +114,7 @@ func (ls *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, er
 	}
 	defer ls.client.engine.EndOp()
 	votes, _ := ls.client.engine.Broadcast(ctx, op, ls.config.timeout)
-	answered := make([]bool, len(votes))
-	for i, v := range votes {
-		answered[i] = v.Verdict != node.Unknown
-	}
-	if quorum.HasMajority(answered) {
+	if quorum.Majority(votes, func(v node.Vote) bool { return v.Verdict != node.Unknown }) {
 		return votes, nil
 	}
 	return votes, &Error{Op: verb, Name: ls.name, Votes: ls.nodeVotes(votes), causes: append(causesOf(ctx), ErrNoQuorum)}
@@ -148,25 +153,12 @@ func mergeHolders(seen []Holder, n int) Holder {
 		}
 		h.Names = append(h.Names, seen[i].Names...)
 	}
-	slices.Sort(ends)
-	if h.TTL = ends[quorum.Size(n)-1]; h.TTL > MaxDuration {
+	if h.TTL = quorum.MajorityBy(ends); h.TTL > MaxDuration {
 		h.TTL = -1
 	}
 	slices.Sort(h.Names)
 	h.Names = slices.Compact(h.Names)
 	return h
-}
-
-// stateOf returns the state of a lock whose leading holder has most out of n masters.
-func stateOf(most, n int) State {
-	switch {
-	case most == n:
-		return StateFull
-	case most >= quorum.Size(n):
-		return StatePartial
-	default:
-		return StateSplit
-	}
 }
 
 // holderStartTime returns the timestamp in a UUIDv7 holder ID, or zero for an ID in another format.

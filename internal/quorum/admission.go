@@ -49,28 +49,21 @@ func (a *admission) enter(ctx context.Context, req *Request) (share *lockShare, 
 		return nil, true
 	}
 	share = a.retain(lockClass{req.Keys[0].Lock, req.Ticket != nil && !req.Ticket.New})
-	if !share.enter(ctx) {
-		a.release(share)
-		return nil, false
-	}
-	if !a.enterTotal(ctx, share.class) {
-		share.leave()
-		a.release(share)
-		return nil, false
-	}
-	return share, true
-}
-
-func (a *admission) enterTotal(ctx context.Context, class lockClass) bool {
 	waiting := a.newCallers
-	if class.queued {
+	if share.class.queued {
 		waiting = a.queued
 	}
-	if !waiting.enter(ctx) {
-		return false
+	if share.enter(ctx) {
+		if waiting.enter(ctx) {
+			defer waiting.leave()
+			if a.total.enter(ctx) {
+				return share, true
+			}
+		}
+		share.leave()
 	}
-	defer waiting.leave()
-	return a.total.enter(ctx)
+	a.release(share)
+	return nil, false
 }
 
 func (a *admission) leave(share *lockShare) {

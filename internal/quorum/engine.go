@@ -34,9 +34,8 @@ type Engine struct {
 	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
 
 	mu       sync.Mutex
-	inflight int // operations and unacknowledged releases, plus one until Drain
-	closed   bool
-	drained  chan struct{} // closed when closed is set
+	inflight int           // operations and unacknowledged releases, plus one until Drain
+	drained  chan struct{} // closed under mu when the engine is closed
 	resolved chan struct{} // closed when resolveQuarantine finishes; nil unless it is running
 
 	resolveAgain bool // guarded by mu: resolveQuarantine was called during the current run
@@ -110,7 +109,7 @@ func (e *Engine) Nodes() []node.Node { return e.nodes }
 func (e *Engine) BeginOp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.closed {
+	if isClosed(e.drained) {
 		return false
 	}
 	e.inflight++
@@ -152,16 +151,9 @@ func (e *Engine) Drain(ctx context.Context) {
 }
 
 func (e *Engine) closeLocked() {
-	if !e.closed {
-		e.closed = true
+	if !isClosed(e.drained) {
 		close(e.drained)
 	}
-}
-
-func (e *Engine) isClosed() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.closed
 }
 
 // MaxValidity returns how long a lease of ttl is valid, from the start of its round.

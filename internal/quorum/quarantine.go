@@ -24,11 +24,9 @@ func (e *Engine) SetRestartGuard(g *node.RestartGuard, timeout time.Duration) {
 
 // awaitQuarantine calls resolveQuarantine and waits up to timeout for it.
 func (e *Engine) awaitQuarantine(ctx context.Context, timeout time.Duration) {
-	timer := e.getTimer(timeout)
-	defer e.putTimer(timer)
 	select {
 	case <-e.resolveQuarantine():
-	case <-timer.C:
+	case <-time.After(timeout):
 	case <-ctx.Done():
 	}
 }
@@ -40,27 +38,23 @@ func (e *Engine) resolveQuarantine() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.resolveAgain = e.resolved != nil
-	if e.resolved == nil && !e.closed {
+	if e.resolved == nil && !isClosed(e.drained) {
 		e.resolved = make(chan struct{})
 		e.inflight++
 		go func() {
 			defer e.EndOp()
 			e.checkUntilResolved()
-			if again := e.endResolution(); again {
+			e.mu.Lock()
+			close(e.resolved)
+			again := e.resolveAgain && !isClosed(e.draining)
+			e.resolved = nil
+			e.mu.Unlock()
+			if again {
 				e.resolveQuarantine()
 			}
 		}()
 	}
 	return e.resolved
-}
-
-// endResolution ends a run of resolveQuarantine, and reports whether another is due.
-func (e *Engine) endResolution() (again bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	close(e.resolved)
-	e.resolved = nil
-	return e.resolveAgain && !isClosed(e.draining)
 }
 
 // checkUntilResolved runs Check rounds, each carrying the resolutions derived from the previous one, until none is
@@ -102,7 +96,7 @@ func (e *Engine) checkUntilResolved() {
 // single lost reply cannot hide the only node that knows of a long lock.
 func (e *Engine) checkNodes(previous restartStates, check func(i int) *node.Op) restartStates {
 	start := e.clock.Now()
-	res, _ := e.broadcastOnce(context.Background(), e.checkTimeout, check)
+	res := e.newBroadcast().run(context.Background(), e.checkTimeout, check)
 	for i, state := range previous.nodes {
 		if state != nil && res.Votes[i].Restart == nil {
 			res.Votes[i] = e.callNode(i, check(i))

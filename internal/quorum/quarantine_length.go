@@ -62,13 +62,8 @@ func (s restartStates) allNew() bool {
 	})
 }
 
-func (s restartStates) replies() (n int) {
-	for _, state := range s.nodes {
-		if state != nil {
-			n++
-		}
-	}
-	return n
+func (s restartStates) replies() int {
+	return count(s.nodes, func(state *node.RestartState) bool { return state != nil })
 }
 
 // informedNodes returns how many nodes know when their locks end, and the time until the last one does.

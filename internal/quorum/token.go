@@ -65,15 +65,11 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 func highestNumber(acquired *round) (number int64, nodes []bool) {
 	nodes = make([]bool, len(acquired.calls))
 	for i := range acquired.calls {
-		v, ok := acquired.calls[i].Vote()
-		switch {
-		case !ok || v.Verdict != node.Granted || v.Number < number:
-		case v.Number > number:
-			clear(nodes)
-			number = v.Number
-			fallthrough
-		default:
-			nodes[i] = true
+		if v, _ := acquired.calls[i].Vote(); v.Verdict == node.Granted && v.Number >= number {
+			if v.Number > number {
+				clear(nodes)
+			}
+			number, nodes[i] = v.Number, true
 		}
 	}
 	return number, nodes

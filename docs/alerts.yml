@@ -27,3 +27,13 @@ groups:
           description: >-
             The log line "lease lost" names the lock and the cause. If the masters are healthy, look for long process
             pauses, or increase the TTL.
+
+      # A standby in redlock.Lead counts as one waiter. Set the threshold above the number that is normal for you.
+      - alert: RedlockCallersWaiting
+        expr: redlock_acquire_waiting > 10
+        for: 5m
+        annotations:
+          summary: '{{ $value }} callers are waiting for locks in {{ $labels.instance }}.'
+          description: >-
+            Unless there is no quorum, a holder hangs or a lock is overloaded. "redlock list" shows the holders and
+            their ages. WithMaxHold limits how long a holder keeps a lock, and WithWait how long callers wait.

@@ -46,7 +46,7 @@ type recorder struct {
 	labels func(a redlock.Acquisition) []attribute.KeyValue // may be nil
 
 	acquireDuration, holdDuration, extendDuration, releaseDuration metric.Float64Histogram
-	activeLeases, nodesDown, quorumMissing                         metric.Int64UpDownCounter
+	waiters, activeLeases, nodesDown, quorumMissing                metric.Int64UpDownCounter
 	nodeAnswers, lostLeases                                        metric.Int64Counter
 
 	increments map[any]increment // by acquisition ID, node name or quorumKey
@@ -69,6 +69,8 @@ func newRecorder(c config) *recorder {
 			"How long extensions of leases took"),
 		releaseDuration: newDurationHistogram(m, "redlock.release.duration",
 			"How long releases took"),
+		waiters: handleError(m.Int64UpDownCounter("redlock.acquire.waiting", metric.WithUnit("{caller}"),
+			metric.WithDescription("Callers that are waiting for a lock"))),
 		activeLeases: handleError(m.Int64UpDownCounter("redlock.lease.active", metric.WithUnit("{lease}"),
 			metric.WithDescription("Leases that are held"))),
 		nodesDown: handleError(m.Int64UpDownCounter("redlock.node.down", metric.WithUnit("{node}"),
@@ -112,7 +114,10 @@ func (r *recorder) observe(ctx context.Context, e redlock.Event) {
 	// Move the parent span to the front of the context chain: starting a span looks it up several times.
 	ctx = trace.ContextWithSpan(ctx, trace.SpanFromContext(ctx))
 	switch e := e.(type) {
+	case redlock.WaitEvent:
+		r.increment(ctx, e.ID, r.waiters, r.lockAttrs(e.Acquisition, ""))
 	case redlock.AcquireEvent:
+		r.decrement(ctx, e.ID) // the wait is over, and the ID can now count the lease
 		r.record(ctx, operation{"acquire", r.acquireDuration, e.Acquisition, e.Time.Add(-e.Took), e.Time, e.Votes, e.Err},
 			positionKey.Int(e.Position), tokenKey.Int64(int64(e.Token)))
 		if e.Err == nil {

@@ -60,7 +60,7 @@ func WithLabels(f func(a redlock.Acquisition) []attribute.KeyValue) Option {
 
 // Attach records spans and metrics for client until detach is called. Each span is a child of the span in the context
 // that acquired the lock. Spans are created asynchronously once their operation has ended, so lock calls do not wait
-// for them.
+// for them. Waits and leases that began before Attach are not counted as waiting or active.
 //
 // Close the client or call detach before shutting down the providers. detach is idempotent and safe for concurrent use.
 func Attach(client *redlock.Client, opts ...Option) (detach func()) {

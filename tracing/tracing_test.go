@@ -405,6 +405,7 @@ func TestAttach_NamesAreStable(t *testing.T) {
 		s.Lose("a")
 		released, err := s.Client().Mutex("b").Acquire(t.Context())
 		must(t, err)
+		startWaiters(t, s.Client().Mutex("b"), 1)()
 		must(t, released.Release(t.Context()))
 		s.Node(0).Stop()
 		s.Node(1).Stop()

@@ -47,6 +47,19 @@ func TestEachAlertFiresInItsOutageAndNoneBefore(t *testing.T) {
 		return slices.Equal(prometheus.firing(), []string{"Ready"})
 	})
 
+	hung, err := client.Mutex("hung", redlock.WithAutoExtend(true)).Acquire(t.Context())
+	must(t, err)
+	for range 11 {
+		go redlock.Do(t.Context(), client.Mutex("hung"), func(context.Context) error { return nil })
+	}
+	redistest.Eventually(t, "callers wait behind a hung holder", func() bool {
+		return slices.Equal(prometheus.firing(), []string{"Ready", "RedlockCallersWaiting"})
+	})
+	must(t, hung.Release(t.Context()))
+	redistest.Eventually(t, "the callers are served", func() bool {
+		return slices.Equal(prometheus.firing(), []string{"Ready"})
+	})
+
 	masters[0].Kill()
 	redistest.Eventually(t, "a master is down, and locks still work", func() bool {
 		lock()

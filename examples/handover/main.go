@@ -1,4 +1,5 @@
-// Command handover passes a lock from a request to a background job, through a queue that delivers the job twice.
+// Command handover passes a lock from a request to a background job, through a queue that may deliver the job late,
+// twice, or again after a failure.
 package main
 
 import (
@@ -6,10 +7,75 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"sync"
 	"time"
 
 	"github.com/redquorum/locks/redlock"
 )
+
+// A job is a message in the queue.
+type job struct {
+	id     string // different for each job, whereas all jobs share the lock
+	handle string
+}
+
+// submit takes the lock and passes it to a new job. The error matches ErrHeld while another job has the lock.
+func submit(ctx context.Context, client *redlock.Client, id string, enqueue func(job) error) error {
+	lock := client.Mutex("export", redlock.WithTTL(time.Minute)) // the TTL should cover the time in the queue
+	lease, err := lock.TryAcquire(ctx)
+	if err != nil {
+		return err
+	}
+	handle, err := lease.Detach(ctx)
+	if err != nil {
+		_ = lease.Release(ctx) // if this fails too, the lock expires
+		return err
+	}
+	if err = enqueue(job{id, handle}); err != nil {
+		// Release no longer frees the lock, so take it back first. If the job has reached the queue after all, its
+		// worker takes the lock afresh.
+		if lease, err := lock.Resume(context.WithoutCancel(ctx), handle); err == nil {
+			_ = lease.Release(ctx)
+		}
+	}
+	return err
+}
+
+// A worker runs jobs, in any process.
+type worker struct {
+	client *redlock.Client
+	export func(ctx context.Context, id string) error
+
+	// done has the IDs of finished jobs. A real worker stores the ID in the same transaction as the job's result,
+	// guarded by the lease's fencing token. Otherwise a crash or a lost lease between the two repeats the job.
+	done sync.Map
+}
+
+// process handles one delivery. The queue must deliver the job again later unless the result is nil.
+func (w *worker) process(ctx context.Context, j job) error {
+	lock := w.client.Mutex("export", redlock.WithAutoExtend(true))
+	lease, err := lock.Resume(ctx, j.handle)
+	if errors.Is(err, redlock.ErrLeaseLost) && !errors.Is(err, redlock.ErrHeld) {
+		lease, err = lock.TryAcquire(ctx) // the job is late, has failed before, or is done
+	}
+	if err != nil {
+		return err // also for ErrHeld: the holder may be another job, or may yet fail
+	}
+	return errors.Join(w.runOnce(lease.Context(), j.id), lease.Release(ctx))
+}
+
+// runOnce runs a job unless it is done. The caller holds the lock, so no other worker can finish the job meanwhile.
+func (w *worker) runOnce(ctx context.Context, id string) error {
+	if _, done := w.done.Load(id); done {
+		fmt.Println("skipped", id)
+		return nil
+	}
+	if err := w.export(ctx, id); err != nil {
+		return err
+	}
+	w.done.Store(id, true)
+	return nil
+}
 
 func main() {
 	if err := run(context.Background()); err != nil {
@@ -24,27 +90,25 @@ func run(ctx context.Context) error {
 	}
 	defer client.Close()
 
-	// The TTL must cover the time in the queue.
-	lease, err := client.Mutex("export", redlock.WithTTL(time.Minute)).TryAcquire(ctx)
-	if err != nil {
-		return err
-	}
-	handle, err := lease.Detach(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(export(ctx, client, handle), export(ctx, client, handle))
-}
-
-// export is the background job. It can run in any process.
-func export(ctx context.Context, client *redlock.Client, handle string) error {
-	lease, err := client.Mutex("export", redlock.WithAutoExtend(true)).Resume(ctx, handle)
-	if errors.Is(err, redlock.ErrLeaseLost) {
-		fmt.Println("skipped: the handle was used or has expired")
+	var queue []job
+	err = submit(ctx, client, "job 1", func(j job) error {
+		queue = append(queue, j, j) // delivered twice
 		return nil
-	} else if err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	fmt.Println("exported") // real work stops when lease.Context() is done
-	return lease.Release(ctx)
+
+	w := &worker{client: client, export: func(_ context.Context, id string) error {
+		fmt.Println("exported", id) // real work stops when its context is done
+		return nil
+	}}
+	for ; len(queue) > 0; queue = queue[1:] {
+		if err := w.process(ctx, queue[0]); err != nil {
+			log.Println("will retry:", err)
+			time.Sleep(time.Second)
+			queue = append(queue, queue[0])
+		}
+	}
+	return nil
 }

@@ -117,6 +117,10 @@ func TestExamples(t *testing.T) {
 		if out := p.run(t, "handover"); strings.Count(out, "exported") != 1 || strings.Count(out, "skipped") != 1 {
 			t.Error(out)
 		}
+		// The other outcomes need faults, so the example has tests of its own.
+		if out, err := exec.Command("go", "test", "-C", "../../examples", "-vet=off", "./handover").CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
 	})
 	t.Run("workers", func(t *testing.T) {
 		t.Parallel()

@@ -48,7 +48,7 @@
 // # Errors
 //
 // Apart from those returned by the caller's own function, errors are of type [*Error]. Classify them with [errors.Is]:
-// [ErrNotAcquired] indicates contention, [ErrNoQuorum] an outage, and [ErrLeaseLost] a lease that ended prematurely.
+// [ErrHeld] indicates another holder, [ErrNoQuorum] an outage, and [ErrLeaseLost] a lease that ended prematurely.
 // [context.Canceled] and [context.DeadlineExceeded] originate only in the caller's context or the guard of [WithFence].
 //
 // # Time

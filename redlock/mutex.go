@@ -37,26 +37,24 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acq
 // quorum is healthy, one of them gets it.
 //
 // It normally takes one round trip, or two if the masters have to agree on a token. [WithNodeTimeout] limits each. An
-// attempt that fails on stale connections is repeated once. A split vote is retried for up to two node timeouts,
-// or longer if a slow master stalls a retry. Beyond that, it is retried only while new competitors keep
-// appearing, up to 20 node timeouts after the call.
+// attempt that fails on stale connections is repeated once. A split vote is retried for about two node timeouts plus
+// ten round trips.
 //
-// The result is that of Acquire. The error matches [ErrNotAcquired] if the lock is taken, and [ErrUndecided] as well
-// if it was refused without evidence of that. It matches [ErrNoQuorum] if too few masters replied.
+// The result is that of Acquire. The error matches [ErrHeld] if the lock is taken, [ErrUndecided] if it was refused
+// without evidence of that, and [ErrNoQuorum] if too few masters replied.
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.tryAcquire(ctx) }
 
 // Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder ID, a greater fencing
-// token, and the full TTL and other options of m. Resume does not wait. No other caller has held the lock in between,
-// provided that the detached lease would still be valid and no other attempt to resume it was rolled back, including
-// one that this call has repeated.
+// token, and the full TTL and other options of m. Resume does not wait, and succeeds at most once per handle.
 //
-// At most one Resume of a handle succeeds. Later ones, and those after the lock has expired, fail with [ErrLeaseLost].
-// Of concurrent calls one normally wins. If they split the vote, all fail with [ErrLeaseLost], and the lock is free by
-// the end of its TTL at the latest. That error therefore does not prove that another process is doing the work.
+// The error matches [ErrLeaseLost] if the handle was used or the lock has expired, and [ErrHeld] as well if a majority
+// of the masters names another holder. Neither proves that the work is done; see examples/handover. The error matches
+// [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or the error of ctx
+// the call may be retried.
 //
-// The error matches [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or
-// the error of ctx the call may be retried, but the handle is spent if the failed call reached a majority of the
-// masters.
+// A call that fails after reaching the masters can spend the handle, as when concurrent calls split the vote; the lock
+// is then free by the end of its TTL at the latest. Success proves that nobody else has held the lock in between only
+// if the detached lease would still be valid and no attempt to resume it was rolled back, even within this call.
 func (m *Mutex) Resume(ctx context.Context, handle string) (*Lease, error) {
 	return m.spec.resume(ctx, handle)
 }

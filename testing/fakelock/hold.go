@@ -23,7 +23,7 @@ const (
 
 // Hold simulates another process holding name until [Fake.Free] is called. It blocks every kind of lock with that name:
 // the mutex, any group that contains it, all permits of a semaphore, and both sides of a read-write lock. TryAcquire
-// fails with [redlock.ErrNotAcquired], Acquire waits, and Inspect reports the other holder. [redlock.Client.List]
+// fails with [redlock.ErrHeld], Acquire waits, and Inspect reports the other holder. [redlock.Client.List]
 // reports the name as a mutex, and as any other kind of lock recently requested under it.
 //
 // An existing lease is unaffected. On its release the simulated holder takes over, unless the code under test is

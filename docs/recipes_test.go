@@ -1,0 +1,119 @@
+package docs_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+const workTime = time.Second
+
+var errOverloaded = errors.New("overloaded")
+
+// beforeDeadline is the recipe of primitives.md for requests with deadlines.
+func beforeDeadline(ctx context.Context, client *redlock.Client, work workFunc) error {
+	deadline, _ := ctx.Deadline()
+	wait := time.Until(deadline) - workTime
+	if wait < redlock.MinDuration {
+		return errOverloaded
+	}
+	return redlock.Do(ctx, client.Semaphore("render-farm", 3, redlock.WithWait(wait)), work)
+}
+
+// Requests arrive at twice the semaphore's capacity, so about half of them can finish.
+func TestRecipe_DeadlinesWasteNoPermit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const requests = 36
+		client := fakelock.New(t).Client()
+		var finished, aborted atomic.Int32
+		request := func(timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			return beforeDeadline(ctx, client, func(ctx context.Context) error {
+				select {
+				case <-time.After(workTime - time.Millisecond):
+					finished.Add(1)
+				case <-ctx.Done():
+					aborted.Add(1)
+				}
+				return nil
+			})
+		}
+		var all sync.WaitGroup
+		for range requests {
+			all.Go(func() { _ = request(2 * workTime) })
+			time.Sleep(workTime / 6)
+		}
+		all.Wait()
+		if finished.Load() < requests/2 || aborted.Load() > 0 {
+			t.Errorf("of %d requests, %d finished and %d ran out of time", requests, finished.Load(), aborted.Load())
+		}
+		if err := request(workTime); !errors.Is(err, errOverloaded) {
+			t.Errorf("with no time to wait: error %v, want %v", err, errOverloaded)
+		}
+	})
+}
+
+// withPermits is the recipe of primitives.md for a job that needs n permits.
+func withPermits(ctx context.Context, client *redlock.Client, n int, work workFunc) error {
+	turn, err := client.Mutex("gpus:turn", redlock.WithAutoExtend(true)).Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = turn.Release(ctx) }()
+	var take func(ctx context.Context) error
+	take = func(ctx context.Context) error {
+		if n > 0 {
+			n--
+			return redlock.Do(ctx, client.Semaphore("gpus", 4), take)
+		}
+		_ = turn.Release(ctx)
+		return work(ctx)
+	}
+	return take(ctx)
+}
+
+func TestRecipe_SeveralPermitsDoNotDeadlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		for i := range 3 {
+			fake.Node(i).Delay(time.Millisecond) // so that the jobs' requests interleave
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*workTime)
+		defer cancel()
+		var used atomic.Int32
+		var full atomic.Bool
+		var all sync.WaitGroup
+		for range 4 {
+			all.Go(func() {
+				err := withPermits(ctx, fake.Client(), 2, func(context.Context) error {
+					defer used.Add(-2)
+					if now := used.Add(2); now > 4 {
+						t.Errorf("%d of 4 permits are in use", now)
+					} else if now == 4 {
+						full.Store(true)
+					}
+					time.Sleep(workTime)
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if !full.Load() {
+			t.Error("no two jobs ran at the same time")
+		}
+		if err := withPermits(ctx, fake.Client(), 5, nil); !errors.Is(err, redlock.ErrWouldDeadlock) {
+			t.Errorf("5 of 4 permits: error %v, want %v", err, redlock.ErrWouldDeadlock)
+		}
+	})
+}

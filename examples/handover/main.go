@@ -103,11 +103,9 @@ func run(ctx context.Context) error {
 		fmt.Println("exported", id) // real work stops when its context is done
 		return nil
 	}}
-	for ; len(queue) > 0; queue = queue[1:] {
-		if err := w.process(ctx, queue[0]); err != nil {
-			log.Println("will retry:", err)
-			time.Sleep(time.Second)
-			queue = append(queue, queue[0])
+	for _, j := range queue {
+		if err := w.process(ctx, j); err != nil {
+			return err // a real queue would deliver the job again
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func TestEachAlertFiresInItsOutageAndNoneBefore(t *testing.T) {
 	hung, err := client.Mutex("hung", redlock.WithAutoExtend(true)).Acquire(t.Context())
 	must(t, err)
 	for range 11 {
-		go redlock.Do(t.Context(), client.Mutex("hung"), func(context.Context) error { return nil })
+		go func() { _ = redlock.Do(t.Context(), client.Mutex("hung"), func(context.Context) error { return nil }) }()
 	}
 	redistest.Eventually(t, "callers wait behind a hung holder", func() bool {
 		return slices.Equal(prometheus.firing(), []string{"Ready", "RedlockCallersWaiting"})

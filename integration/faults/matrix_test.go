@@ -21,9 +21,9 @@ type promise string
 
 const (
 	works    promise = "works"
-	kept     promise = "no new locks, held ones go on"
-	lost     promise = "no new locks, held ones are lost"
-	replaced promise = "new locks, held ones are lost"
+	kept     promise = "held only"
+	lost     promise = "stops"
+	replaced promise = "new only"
 )
 
 const (
@@ -38,7 +38,7 @@ type fault struct {
 	begin, end func(m *masters.Master)
 	then       func(m *masters.Master) // follows begin on all of them, so that no lease is repaired in between
 	most       promise                 // if most masters have it
-	only       promise                 // if there is only one master; default: most
+	only       promise                 // if there is only one master, without the restart guard; default: most
 	shared     promise                 // for readers and writers, if most masters have it; default: most
 	forgets    bool                    // the master is silent after it
 }
@@ -70,13 +70,21 @@ var faults = []fault{
 }
 
 // spread is how many of the masters have a fault.
-type spread struct{ ill, of int }
+type spread struct {
+	ill, of int
+	guarded bool // the restart guard is on
+}
 
-func (s spread) String() string { return fmt.Sprintf("%d of %d", s.ill, s.of) }
+func (s spread) String() string {
+	if !s.guarded {
+		return fmt.Sprintf("%d of %d, no guard", s.ill, s.of)
+	}
+	return fmt.Sprintf("%d of %d", s.ill, s.of)
+}
 
 func (s spread) most() bool { return 2*s.ill > s.of }
 
-var spreads = []spread{{1, 3}, {2, 5}, {2, 3}, {3, 5}, {1, 1}}
+var spreads = []spread{{1, 3, true}, {2, 5, true}, {2, 3, true}, {3, 5, true}, {1, 1, true}, {1, 1, false}}
 
 func (f fault) promise(primitive string, s spread) promise {
 	switch {
@@ -84,7 +92,7 @@ func (f fault) promise(primitive string, s spread) promise {
 		return works
 	case f.shared != "" && (primitive == "reader" || primitive == "writer"):
 		return f.shared
-	case s.of == 1 && f.only != "":
+	case !s.guarded && f.only != "":
 		return f.only
 	default:
 		return f.most
@@ -149,12 +157,12 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 		start = f.start
 	}
 	all := start(t, s.of)
-	c, ttl := open(t, all, f.promise("", s))
+	c, ttl := open(t, all, f.promise("", s), redlock.WithRestartGuard(s.guarded))
 	held := make([]*redlock.Lease, len(primitives))
 	for i, p := range primitives {
 		held[i] = acquire(t, p.lock(c, p.name, redlock.WithTTL(ttl), redlock.WithAutoExtend(true)))
 	}
-	competitor, _ := open(t, all, works)
+	competitor, _ := open(t, all, works, redlock.WithRestartGuard(s.guarded))
 	if err := acquire(t, competitor.Mutex("connect")).Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +207,7 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 
 // open opens a client, and returns a TTL that is long enough. If the masters must answer, they get all the time that a
 // slow machine may need.
-func open(t *testing.T, all []*masters.Master, want promise) (c *redlock.Client, ttl time.Duration) {
+func open(t *testing.T, all []*masters.Master, want promise, opts ...redlock.ClientOption) (c *redlock.Client, ttl time.Duration) {
 	t.Helper()
 	ttl, limit := longest, longest/4
 	if want == lost || want == replaced {
@@ -209,8 +217,9 @@ func open(t *testing.T, all []*masters.Master, want promise) (c *redlock.Client,
 	for i, m := range all {
 		clients[i] = m.Client()
 	}
-	c, err := redlock.New(clients, redlock.WithMaxTTL(longest), redlock.WithTTL(longest), redlock.WithNodeTimeout(limit),
+	opts = append(opts, redlock.WithMaxTTL(longest), redlock.WithTTL(longest), redlock.WithNodeTimeout(limit),
 		redlock.WithKeyPrefix(t.Name())) // tests may share masters
+	c, err := redlock.New(clients, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,9 +26,19 @@ func (tb *table) add(fault, primitive string, s spread, p promise) {
 const preface = `# Fault matrix
 
 ` + "`make soak`" + ` generates this page. It injects each fault into real masters while a lock of every kind is held, then tries
-to acquire a new one. Under a minority fault, two clients also compete for a free lock, and exactly one must get it.
-"2 of 5" means that two of five masters are affected. Locking resumes after the fault ends and any quarantine expires.
+to acquire a new one. "2 of 5" means that two of five masters are affected. Locking resumes after the fault ends and any
+quarantine expires.
 
+- **works:** nobody notices. Under a minority fault, exactly one of two competing clients gets a free lock.
+- **held only:** held locks go on, but no new ones are granted.
+- **new only:** held locks are lost, but new ones are granted.
+- **stops:** held locks are lost, and no new ones are granted.
+
+`
+
+const footnote = `
+† Without the restart guard, a lock that the master has lost, or that its replica has missed, can be granted twice.
+` + "`min-replicas-to-write`" + ` does not prevent that: it only stops a master that has lost its replicas.
 `
 
 // write writes the table. Kinds of locks with the same row share it.
@@ -38,33 +48,34 @@ func (tb *table) write(t *testing.T, file string) {
 		return
 	}
 	var text strings.Builder
-	text.WriteString(preface + "| a master … | |")
+	text.WriteString(preface + "| a master … |")
 	for _, s := range spreads {
 		fmt.Fprintf(&text, " %s |", s)
 	}
-	text.WriteString("\n" + strings.Repeat("|---", 2+len(spreads)) + "|\n")
+	text.WriteString("\n" + strings.Repeat("|---", 1+len(spreads)) + "|\n")
 	for _, f := range faults {
 		rows := map[string][]string{}
 		var order []string
 		for _, p := range primitives {
 			row := ""
 			for _, s := range spreads {
-				row += fmt.Sprintf(" %s |", tb.cells[f.name+p.name+s.String()])
+				cell := tb.cells[f.name+p.name+s.String()]
+				if f.forgets && !s.guarded {
+					cell += " †"
+				}
+				row += fmt.Sprintf(" %s |", cell)
 			}
 			if rows[row] == nil {
 				order = append(order, row)
 			}
 			rows[row] = append(rows[row], p.name)
 		}
-		for _, row := range order {
-			who := strings.Join(rows[row], ", ")
-			if len(order) == 1 {
-				who = "every kind of lock"
-			}
-			fmt.Fprintf(&text, "| %s | %s |%s\n", f.name, who, row)
+		fmt.Fprintf(&text, "| %s |%s\n", f.name, order[0])
+		for _, row := range order[1:] {
+			fmt.Fprintf(&text, "| … but for %s |%s\n", strings.Join(rows[row], " and "), row)
 		}
 	}
-	if err := os.WriteFile(file, []byte(text.String()), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(text.String()+footnote), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

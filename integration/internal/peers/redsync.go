@@ -3,6 +3,7 @@ package peers
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/go-redsync/redsync/v4"
 	redsyncredis "github.com/go-redsync/redsync/v4/redis"
@@ -14,11 +15,9 @@ import (
 func Redsync(urls []string) (sync *redsync.Redsync, closeAll func() error, err error) {
 	clients, pools := make([]*redis.Client, len(urls)), make([]redsyncredis.Pool, len(urls))
 	for i, u := range urls {
-		opt, err := redis.ParseURL(u)
-		if err != nil {
+		if clients[i], err = connect(u); err != nil {
 			return nil, nil, err
 		}
-		clients[i] = redis.NewClient(opt)
 		pools[i] = goredis.NewPool(clients[i])
 	}
 	return redsync.New(pools...), func() error {
@@ -28,4 +27,19 @@ func Redsync(urls []string) (sync *redsync.Redsync, closeAll func() error, err e
 		}
 		return errors.Join(errs...)
 	}, nil
+}
+
+func connect(url string) (*redis.Client, error) {
+	if rest, ok := strings.CutPrefix(url, "redis+sentinel://"); ok {
+		opt, err := redis.ParseFailoverURL("redis://" + rest)
+		if err != nil {
+			return nil, err
+		}
+		return redis.NewFailoverClient(opt), nil
+	}
+	opt, err := redis.ParseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	return redis.NewClient(opt), nil
 }

@@ -1,5 +1,5 @@
 /*
- * Definitions that both models use. docs/model.md explains how to run them, and how to read Promela.
+ * Definitions that all models use. docs/model.md explains how to run them, and how to read Promela.
  *
  * ./run defines these for each case:
  *
@@ -13,18 +13,22 @@
 /* RULE(name) is true unless this case switches the rule off. */
 #define RULE(name) (WITHOUT != name)
 
+#ifndef MASTERS
+#define MASTERS 3 /* or 1 */
+#endif
+
 /* A set of masters or clients is a byte with one bit for each member. */
 #define EMPTY          0
-#define ALL_MASTERS    7
+#define ALL_MASTERS    ((1 << MASTERS) - 1)
 #define ONLY(i)        (1 << (i))
 #define HAS(set, i)    ((set) >> (i) & 1)
 #define ADD(set, i)    set = set | ONLY(i)
 #define REMOVE(set, i) set = set & ~ONLY(i)
-#define IS_QUORUM(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) >= 2)
+#define IS_QUORUM(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) > MASTERS / 2)
 
 #define MAX(x, y) ((x) > (y) -> (x) : (y))
 
-/* The masters are the first three processes. In their code, ME is the index of the one that runs it. */
+/* The masters are the first processes. In their code, ME is the index of the one that runs it. */
 #define ME        _pid
 #define me        masters[ME]
 #define OTHER(n)  ((ME + n) % 3)

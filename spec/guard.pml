@@ -23,7 +23,8 @@ mtype = {
 	QUARANTINE, WAIT, ASK_QUORUM, INFORMED, HORIZON, INHERIT, FALLBACK, /* quarantines */
 	ABSTAIN, CONFIRM, SAME_PROCESS, REAL_LOCK,                          /* rounds in flight */
 	COPY, PASS_ON, COPY_COUNTS, PROLONG, TOMBSTONE,                     /* long locks */
-	TWO_CLOCKS, BEHIND                                                  /* clocks */
+	TWO_CLOCKS, BEHIND,                                                 /* clocks */
+	NEVER_NEW                                                           /* see lone.pml */
 }
 
 /* The values of KINDS: every round asks for a TTL within WithMaxTTL, for a longer one, or for either. */
@@ -276,6 +277,11 @@ inline ask(m) {
 #define WAITED_MAX_TTL (!me.firstSecond && !me.clockBehind && \
 	!(RULE(FALLBACK) && (me.lost[HOLDER] || me.lost[RIVAL])))
 
+/* lone.pml has its own condition. */
+#ifndef MAY_SKIP_FALLBACK
+#define MAY_SKIP_FALLBACK (me.unasked == EMPTY)
+#endif
+
 inline storeCopy(c) {
 	me.copy[c] = MAX(me.copy[c], me.incoming[c]);
 	/* Rule PASS_ON: a copy is indexed like a lock. After a rolling restart, only copies are left to copy from. */
@@ -299,7 +305,7 @@ inline resolve() {
 
 /* ---- Everything that can happen to a master ---- */
 
-active [3] proctype master() {
+active [MASTERS] proctype master() {
 	do
 	:: d_step { GRANTS(HOLDER) -> grant(HOLDER) }
 	:: d_step { GRANTS(RIVAL)  -> grant(RIVAL) }
@@ -316,7 +322,7 @@ active [3] proctype master() {
 
 	:: d_step { MAY_ASK(OTHER(1)) -> ask(OTHER(1)) }
 	:: d_step { MAY_ASK(OTHER(2)) -> ask(OTHER(2)) }
-	:: d_step { me.unresolved && (me.unasked == EMPTY || WAITED_MAX_TTL) -> resolve() }
+	:: d_step { me.unresolved && (MAY_SKIP_FALLBACK || WAITED_MAX_TTL) -> resolve() }
 	od
 }
 

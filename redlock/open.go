@@ -155,6 +155,10 @@ func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 	}
 }
 
+// sentinelLag is how long a Sentinel may name a replaced master after another has named the new one. Sentinels tell
+// each other at this interval.
+const sentinelLag = 2 * time.Second
+
 // connect rejects duplicate masters and creates the client.
 func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error) {
 	if len(specs) == 0 {
@@ -176,7 +180,7 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 	slotted := slices.ContainsFunc(specs, nodeSpec.isSlotted)
 	var lag time.Duration
 	if slices.ContainsFunc(specs, nodeSpec.usesSentinel) {
-		lag = redisnode.FailoverLag + config.timeout()
+		lag = sentinelLag + redisnode.FailoverLag + config.timeout()
 	}
 	config.setGuard(len(specs), slotted, lag)
 	config.servers = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}

@@ -70,8 +70,6 @@ func (c *clientConfig) load() error {
 		return tooShortError(c.Name("REDLOCK_NODE_TIMEOUT"), c.NodeTimeout)
 	case c.MaxTTL < redlock.MinDuration:
 		return tooShortError(c.Name("REDLOCK_MAX_TTL"), c.MaxTTL)
-	case c.RestartGuard == env.On && len(c.URLs) == 1:
-		return usageError("%s is on, but the restart guard needs more than one master", c.Name(env.RestartGuard))
 	}
 	return nil
 }

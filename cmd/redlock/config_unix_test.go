@@ -50,7 +50,6 @@ func TestConfig_FlagOverridesVariable(t *testing.T) {
 		{"REDLOCK_NODES", `"` + three + `"`, "", "REDLOCK_NODES stands in quotes"},
 		{"REDLOCK_NODES", `"` + three + `"`, "--node redis://a --node redis://a", "same address"},
 		{"REDLOCK_RESTART_GUARD", "maybe", "", `REDLOCK_RESTART_GUARD is "maybe": use on, off or auto`},
-		{"REDLOCK_RESTART_GUARD", "off", "--restart-guard on --node a:1", "--restart-guard is on, but"},
 		{"REDLOCK_TLS_CA", "/none", "", "REDLOCK_TLS_CA: open /none: "},
 		{"REDLOCK_TLS_CA", "/none", "--tls-ca /other", "--tls-ca: open /other: "},
 		{"REDLOCK_TLS_CERT", "/none", "--tls-key /other", "REDLOCK_TLS_CERT (/none) and --tls-key (/other): open /none: "},

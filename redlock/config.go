@@ -194,7 +194,7 @@ func (c *clientConfig) warnIfLong(lasts time.Duration) {
 	if c.guardActive() && lasts > c.maxTTL {
 		c.warnedLong.Do(func() {
 			c.logs.Log(slog.LevelWarn, "redlock: a lock lasts longer than WithMaxTTL; "+
-				"if a majority of the masters restarts at once, it may be granted twice",
+				"if all masters that have it lose their data, it may be granted twice",
 				slog.Duration("lasts", lasts), slog.Duration("maxTTL", c.maxTTL))
 		})
 	}

@@ -23,17 +23,17 @@ type lockSpec struct {
 
 // init initializes ls, and records any validation error in ls.err. names must be sorted and distinct.
 func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
+	if c.isZero() {
+		ls.err = invalidError("acquire", "", "the client was not made by Open or New; for tests fakelock.New makes one")
+		return
+	}
+	ls.client, ls.primitive, ls.config = c, p, c.config.lock
 	for _, name := range names {
 		if ls.err = checkNameLen(name); ls.err != nil { // before the names are copied
 			return
 		}
 	}
-	if c.isZero() {
-		ls.err = invalidError("acquire", strings.Join(names, ","),
-			"the client was not made by Open or New; for tests fakelock.New makes one")
-		return
-	}
-	ls.client, ls.primitive, ls.name, ls.names, ls.config = c, p, strings.Join(names, ","), names, c.config.lock
+	ls.name, ls.names = strings.Join(names, ","), names
 	for _, o := range opts {
 		if o != nil {
 			o.applyLock(&ls.config)

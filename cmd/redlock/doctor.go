@@ -115,7 +115,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		return lockError(err, exitNotAcquired)
 	}
 	c.probePermissions(ctx, client, nodes)
-	findings := append(diagnoseNodes(nodes), c.diagnoseSettings(nodes)...)
+	findings := slices.Concat(diagnoseNodes(nodes), c.diagnoseSettings(nodes), c.diagnoseLeftovers(ctx, client))
 	if err != nil {
 		findings = append(findings, finding{
 			isFailure:   true,
@@ -134,7 +134,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		advice := strings.ReplaceAll(f.advice, minimalACL, escape(aclForPrefix(c.Prefix)))
 		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
 	}
-	printNotes(out, c.masters, nodes)
+	c.printNotes(out, nodes)
 	c.printNamespaces(ctx, out, nodes)
 	if worst > 0 {
 		return &exitError{code: worst}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// namespaceTimeout bounds the search for other namespaces, which scans whole databases.
-	namespaceTimeout = 2 * time.Second
+	// scanTimeout bounds each check of doctor that scans whole databases.
+	scanTimeout = 2 * time.Second
 	// maxNamespaces is the number of namespaces that the note names.
 	maxNamespaces = 10
 )
@@ -34,7 +34,7 @@ const namespaceNote = `note: these masters have also been used with %s
 // printNamespaces prints a note if the masters have restart records in another database or for another key prefix. It
 // skips what it may not read, and clusters, which have no such records.
 func (c *clientConfig) printNamespaces(ctx context.Context, out io.Writer, nodes []redlock.NodeHealth) {
-	ctx, cancel := context.WithTimeout(ctx, max(namespaceTimeout, c.NodeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(scanTimeout, c.NodeTimeout))
 	defer cancel()
 	found := make([][]string, len(c.masters))
 	var searches sync.WaitGroup

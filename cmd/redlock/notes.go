@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -20,12 +19,20 @@ const sentinelNote = `note: %s runs Redis 6 behind Sentinel
   Upgrade to Redis 7 or later, or Valkey.
 `
 
-// printNotes prints the advice that does not affect the exit code of doctor. nodes[i] is the health of masters[i].
-func printNotes(out io.Writer, masters []env.Master, nodes []redlock.NodeHealth) {
+// guardNote recommends the restart guard where it is off by default.
+const guardNote = `note: the restart guard is off
+  A master that is restarted, flushed or replaced by a replica can grant a held lock again.
+  Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to pause locking for that long instead.`
+
+// printNotes prints the advice that does not affect the exit code of doctor.
+func (c *clientConfig) printNotes(out io.Writer, nodes []redlock.NodeHealth) {
 	for i := range nodes {
-		if major, _ := majorVersion(nodes[i]); major == 6 && masters[i].Sentinel != nil {
+		if major, _ := majorVersion(nodes[i]); major == 6 && c.masters[i].Sentinel != nil {
 			fmt.Fprintf(out, sentinelNote, escape(nodes[i].Node))
 		}
+	}
+	if !c.wantsRestartGuard() && !slices.ContainsFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }) {
+		fmt.Fprintln(out, guardNote)
 	}
 	if mayBeShared(nodes) {
 		fmt.Fprintln(out, fenceNote)

@@ -19,9 +19,25 @@ func TestPrintNotes_Redis6BehindSentinel(t *testing.T) {
 	} {
 		nodes := []redlock.NodeHealth{{Node: "direct", Version: version}, {Node: "monitored", Version: version}}
 		var out strings.Builder
-		printNotes(&out, masters, nodes)
+		c := clientConfig{Settings: env.Settings{RestartGuard: env.On}, masters: masters}
+		c.printNotes(&out, nodes)
 		if got, _, _ := strings.Cut(out.String(), "\n"); got != want {
 			t.Errorf("version %q: first line is %q, want %q", version, got, want)
+		}
+	}
+}
+
+func TestPrintNotes_RecommendsGuard(t *testing.T) {
+	for _, tt := range []struct {
+		guard   env.Switch
+		slotted bool
+		want    bool
+	}{{env.Auto, false, true}, {env.On, false, false}, {env.Auto, true, false}} {
+		c := clientConfig{Settings: env.Settings{URLs: []string{"a"}, RestartGuard: tt.guard}}
+		var out strings.Builder
+		c.printNotes(&out, []redlock.NodeHealth{{Slotted: tt.slotted}})
+		if strings.Contains(out.String(), guardNote) != tt.want {
+			t.Errorf("%+v:\n%s", tt, out.String())
 		}
 	}
 }

@@ -5,6 +5,7 @@ package redlock_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
@@ -58,4 +60,20 @@ func TestNew_PlaceholderIsNoIdentity(t *testing.T) {
 	redistest.Eventually(t, "the log says that restarts go undetected", func() bool {
 		return strings.Contains(log.String(), "does not report a run_id")
 	})
+}
+
+func TestOpen_OneClusterVotesOnce(t *testing.T) {
+	t.Parallel()
+	shards, _ := redistest.StartCluster(t, 2)
+	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr, "redis+cluster://" + shards[1].Addr})
+	for _, name := range []string{"{a}", "{b}"} { // one on each shard
+		_, err := c.Mutex(name).TryAcquire(t.Context())
+		if !errors.Is(err, redlock.ErrNoQuorum) || !strings.Contains(err.Error(), "same server or cluster") {
+			t.Errorf("%s: got %v, want the cause", name, err)
+		}
+	}
+	all, _ := c.Health(t.Context())
+	if errors.Is(all[0].Err, redisnode.ErrSameServer) == errors.Is(all[1].Err, redisnode.ErrSameServer) {
+		t.Errorf("got %+v, want one duplicate", all)
+	}
 }

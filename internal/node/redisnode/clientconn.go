@@ -26,9 +26,13 @@ func (n *Node) newClientConn(q *sendQueue, shard redis.Cmdable) (conn, error) {
 	go n.reloadSlotsUntil(ctx) // the client's own timeouts may be far longer than a failover
 	ping := shard.Pipeline()   // which may have a pool of its own
 	_ = ping.Process(ctx, noRetryCmd{redis.NewCmd(ctx, "ping")})
+	info := ping.Info(ctx, "server")
 	if _, err := ping.Exec(ctx); err != nil && !isServerError(err) { // an error reply is left to the calls
 		n.reloadSlotsAfter(err)
 		return nil, n.addRemedy(err)
+	}
+	if err := n.registry.registerShard(info.Val(), n); err != nil {
+		return nil, err
 	}
 	replies := make(chan noRetryCmd, maxInflight)
 	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: q.ctx, node: n, replies: replies}, nil

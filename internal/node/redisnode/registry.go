@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,7 +26,7 @@ var (
 )
 
 // ErrSameServer is wrapped by the error of a node whose server already votes through another node.
-var ErrSameServer = errors.New("use a separate server for each master")
+var ErrSameServer = errors.New("use a separate one for each master")
 
 // IsRunID reports whether id identifies a server process. Some managed services report the placeholder 0 instead.
 func IsRunID(id string) bool { return strings.Trim(id, "0") != "" }
@@ -41,7 +43,7 @@ type ServerRegistry struct {
 	unguarded atomic.Pointer[node.RestartGuard] // replaces the guard of every operation; see FoundSlots
 
 	mu     sync.Mutex
-	runIDs map[*Node]string // the last run_id that each node reported
+	owners map[string]*Node // by run_id; a cluster has one for each shard
 }
 
 // identify is the last step of a login. It registers the server's run_id, detects its slot mode and checks whether it
@@ -97,19 +99,31 @@ func (r *ServerRegistry) reportUnguarded(n *Node, reason error) {
 	}
 }
 
-// register records id as the run_id of n. It fails if another node has the same one.
+var runIDPattern = regexp.MustCompile(`(?m)^run_id:([[:xdigit:]]+)`)
+
+// registerShard registers a server behind a wrapped client, given its reply to INFO. Two nodes that share a shard are
+// the same cluster.
+func (r *ServerRegistry) registerShard(info string, n *Node) error {
+	if m := runIDPattern.FindStringSubmatch(info); m != nil && IsRunID(m[1]) {
+		return r.register(m[1], n)
+	}
+	return nil
+}
+
+// register records id as a run_id of n. It fails if another node has the same one.
 func (r *ServerRegistry) register(id string, n *Node) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for other, otherID := range r.runIDs {
-		if otherID == id && other != n {
-			problem := configError(fmt.Sprintf("%v and %v are the same server, so only one of them votes", n, other))
-			return fmt.Errorf("%w: %w", problem, ErrSameServer) // go-redis would strip a wrapper of a single error
-		}
+	if other := r.owners[id]; other != nil && other != n {
+		problem := fmt.Sprintf("%v and %v are the same server or cluster, so only one of them votes", n, other)
+		return fmt.Errorf("%w: %w", configError(problem), ErrSameServer) // go-redis unwraps a single error
 	}
-	if r.runIDs == nil {
-		r.runIDs = map[*Node]string{}
+	if r.owners == nil {
+		r.owners = map[string]*Node{}
 	}
-	r.runIDs[n] = id
+	if n.client == nil { // its previous server may now be behind another node
+		maps.DeleteFunc(r.owners, func(_ string, owner *Node) bool { return owner == n })
+	}
+	r.owners[id] = n
 	return nil
 }

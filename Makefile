@@ -22,6 +22,7 @@ SIMFLAGS ?=
 MUTANTS ?=
 ROUNDS ?= 20
 PAUSES ?= 15s,60s
+GOREDIS ?= latest
 SERVERS ?= redis-server@6.2 redis-server@8.8 valkey-server@9.1
 
 # Tools are pinned, and installed on first use as .bin/tools/PACKAGE@VERSION.
@@ -47,8 +48,8 @@ demo: ## Watch workers compete for locks while masters fail
 .PHONY: test
 test: ## Run all tests, the library's with the race detector, in random order (TESTFLAGS='-run Mutex')
 	@export GORACE=atexit_sleep_ms=0
-	go test $(RACE) -vet=off -shuffle=on -parallel=4 -timeout 30m $(TESTFLAGS) ./redlock ./...
-	cd integration && go test -vet=off -shuffle=on -parallel=4 -timeout 30m $(TESTFLAGS) ./...
+	go test $(RACE) -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m $(TESTFLAGS) ./redlock ./...
+	cd integration && go test -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m $(TESTFLAGS) ./...
 
 .PHONY: compat
 compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past releases, and share locks with them
@@ -64,8 +65,12 @@ compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past r
 	cd integration && go test -vet=off -count=1 -tags compat $(TESTFLAGS) ./compat
 
 .PHONY: nightly
-nightly: ## Run the long checks: servers, mutants, sim, soak and fuzz
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 servers mutants sim soak fuzz
+nightly: ## Run the long checks: long, servers, go-redis, mutants, sim, soak and fuzz
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long servers go-redis mutants sim soak fuzz
+
+.PHONY: long
+long: ## Run the library's load tests at full size, on every primitive
+	@REDLOCK_LONG=1 REDLOCK_SEED=random go test $(RACE) -timeout 30m $(TESTFLAGS) ./redlock
 
 .PHONY: stress
 stress: ## Run the short tests 50 times, with new seeds (STRESSCOUNT, TESTFLAGS)
@@ -141,6 +146,14 @@ servers: $(SERVERS:%=.bin/servers/%/redis-server) ## Test other servers from con
 		go test -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
 		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults
 	done
+
+# go.mod names the oldest version that works, so the upgrade goes into a copy.
+.PHONY: go-redis
+go-redis: ## Test the transport with the newest go-redis (GOREDIS=v9.23.0, TESTFLAGS)
+	@mkdir -p .bin/go-redis
+	cp go.mod go.sum .bin/go-redis
+	go get -modfile=.bin/go-redis/go.mod github.com/redis/go-redis/v9@$(GOREDIS)
+	REDLOCK_REQUIRE_REDIS=1 go test -modfile=.bin/go-redis/go.mod -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
 
 .PHONY: interop
 interop: ## Let this library, redsync and node-redlock compete for the same key

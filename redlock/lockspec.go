@@ -23,17 +23,19 @@ type lockSpec struct {
 
 // init initializes ls, and records any validation error in ls.err. names must be sorted and distinct.
 func (ls *lockSpec) init(c *Client, p node.Primitive, names []string, opts []Option) {
-	if c.isZero() {
-		ls.err = invalidError("acquire", "", "the client was not made by Open or New; for tests fakelock.New makes one")
-		return
+	if !c.isZero() {
+		ls.client, ls.primitive, ls.config = c, p, c.config.lock // so that observers learn of an invalid name too
 	}
-	ls.client, ls.primitive, ls.config = c, p, c.config.lock
 	for _, name := range names {
 		if ls.err = checkNameLen(name); ls.err != nil { // before the names are copied
 			return
 		}
 	}
 	ls.name, ls.names = strings.Join(names, ","), names
+	if c.isZero() {
+		ls.err = invalidError("acquire", ls.name, "the client was not made by Open or New; for tests fakelock.New makes one")
+		return
+	}
 	for _, o := range opts {
 		if o != nil {
 			o.applyLock(&ls.config)

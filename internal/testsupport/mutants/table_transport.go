@@ -34,7 +34,7 @@ var transportMutants = []mutant{
 		"!q.failover && ", "",
 		test(redisnode, "TestSentinel_.*")},
 	{"connection: a slow login always times out", redisnode + "login.go",
-		"2*time.Duration(n.lastLogin.Load())", "0",
+		"2*time.Duration(q.lastLogin.Load())", "0",
 		test(redisnode, "TestLogin_SlowProviderGetsThrough")},
 
 	{"batch: it ignores tombstones", lua + "mutex/batch.lua",

@@ -17,7 +17,7 @@ const (
 	replyLost               // the batch runs, but its reply never arrives
 	lateDelivery            // the batch arrives after the client has timed out
 	connReset               // the connection breaks after a prefix has run
-	noScript                // a script is not cached, so a suffix is resent
+	noScript                // a script is not cached, so some calls do not run
 	slowDelivery            // the batch is delayed by up to a node timeout
 	numBatchFaults
 )
@@ -122,7 +122,7 @@ func (b *batch) arrive() {
 		b.replyAt(min(answered, b.deadline), errReset)
 		return
 	case noScript:
-		b.votes = b.executeWithResend(int(b.pick(10, uint64(len(b.calls)))))
+		b.votes = b.executeWithoutScript(int(b.pick(10, uint64(len(b.calls)))))
 	default:
 		b.votes = b.execute(b.calls)
 	}
@@ -152,25 +152,18 @@ func (b *batch) execute(calls []sentCall) []node.Vote {
 	return votes
 }
 
-// executeWithResend runs the batch on a master that lacks the script of calls[from] and of some later calls. Like
-// package redisnode, it then resends the calls from that index on.
-func (b *batch) executeWithResend(from int) []node.Vote {
+// executeWithoutScript runs the batch on a master that lacks the script of calls[from] and of some later calls. As in
+// package redisnode, these fail without having run.
+func (b *batch) executeWithoutScript(from int) []node.Vote {
 	votes := b.execute(b.calls[:from])
 	for i := from; i < len(b.calls); i++ {
-		vote := node.Vote{}
 		if i > from && b.pick(uint64(20+i), 2) == 0 {
-			vote = b.execute(b.calls[i : i+1])[0]
-		}
-		votes = append(votes, vote)
-	}
-	for i := from; i < len(b.calls); i++ {
-		if b.calls[i].op.Kind == node.Acquire && votes[i].Verdict == node.Granted {
-			continue
-		}
-		if vote := b.execute(b.calls[i : i+1])[0]; votes[i].Verdict != node.Granted {
-			votes[i] = vote
+			votes = append(votes, b.execute(b.calls[i:i+1])...)
+		} else {
+			votes = append(votes, node.NotSent(node.ErrTryAgain))
 		}
 	}
+	b.net.history.recordFailedBatch(b.link)
 	return votes
 }
 

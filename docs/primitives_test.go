@@ -17,7 +17,7 @@ import (
 
 type workFunc = func(ctx context.Context) error
 
-// primitives are the examples of primitives.md.
+// primitives are the examples of primitives.md and the README.
 var primitives = []struct {
 	name  string
 	locks []string // the lock held during each call of work
@@ -49,6 +49,11 @@ var primitives = []struct {
 			return err
 		}
 		return redlock.Do(ctx, catalog.Reader(), work)
+	}},
+	{"cron", []string{"nightly"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		nightly := client.Mutex("nightly", redlock.WithMinHold(time.Minute))
+		_, err := redlock.TryDo(ctx, nightly, work)
+		return err
 	}},
 	{"lead", []string{"planner"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return redlock.Lead(ctx, client.Mutex("planner"), work)

@@ -47,7 +47,6 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 	for attempt := 1; ; attempt++ {
 		c.token = token
 		r := e.startRound(c.newOp(node.Raise, 0), agreed)
-		r.purpose = complete
 		res := c.awaitRound(ctx, r)
 		if res.Won() {
 			return res

@@ -76,7 +76,7 @@ var restartMutants = []mutant{
 		"used and 'old' or ", "",
 		schedules(1000)},
 	{"quarantine: too few informed nodes while a master is added", quorum + "quarantine_length.go",
-		"min(Size(n), n-1)", "n-Size(n)+1",
+		"informed >= Size(n)", "informed >= n-Size(n)+1",
 		schedules(1000)},
 	{"quarantine: it ends before clocks pass lost tokens", quorum + "quarantine_length.go",
 		"max(left, minQuarantine-state.Age)", "left",

@@ -54,7 +54,7 @@ var waitMutants = []mutant{
 		test(redlock, "TestRetry_MaxDelayDoesNotOverflow")},
 
 	{"availability: a try gives up after a split vote", waitq + "acquire.go",
-		"res.Decision != quorum.Split:", "true:",
+		"res.Decision != quorum.Split &&", "true ||",
 		schedules(500)},
 	{"availability: a try keeps retrying a split vote", waitq + "acquire.go",
 		"time.Since(firstSplit) > 2*req.Timeout+10*res.RoundTrip", "time.Since(firstSplit) > time.Minute",

@@ -77,7 +77,7 @@ var restartMutants = []mutant{
 		schedules(1000)},
 	{"quarantine: too few informed nodes while a master is added", quorum + "quarantine_length.go",
 		"informed >= Size(n)", "informed >= n-Size(n)+1",
-		schedules(1000)},
+		test(redlock, "TestQuarantine_WhileMasterIsAdded")},
 	{"quarantine: it ends before clocks pass lost tokens", quorum + "quarantine_length.go",
 		"max(left, minQuarantine-state.Age)", "left",
 		test(redlock, "TestQuarantine_OutlastsLostTokens")},

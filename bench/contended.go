@@ -195,14 +195,3 @@ func (t *turns) take(ctx context.Context, i int, p peer) error {
 	t.released = time.Now()
 	return l.Release(context.WithoutCancel(ctx))
 }
-
-// demandsOf returns the limits for a name that many clients want.
-func demandsOf(all map[string]handOver) []demand {
-	return []demand{
-		{what: "contended: hand-offs by redsync's", value: all[ours].rate / all[reference].rate, least: 15},
-		{what: "contended: longest wait by redsync's", value: float64(all[ours].longest) / float64(all[reference].longest), most: 0.1},
-		{what: "contended: commands each", value: all[ours].commands, most: 12},
-		{what: "contended: max/min", value: all[ours].unfair, most: 1.3},
-		{what: "contended, fair: max/min", value: all["redlock fair"].unfair, most: 1.1},
-	}
-}

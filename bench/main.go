@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -42,8 +41,11 @@ func bench(ctx context.Context, args []string) error {
 	return err
 }
 
-// run measures everything. With -check, it also checks the results.
+// run measures what the flags select. Timings are only reported.
 func (p *plan) run(ctx context.Context, out io.Writer) error {
+	if p.check {
+		return checkCounts(ctx, out)
+	}
 	if p.waiters > 0 {
 		return drainQueues(ctx, out, p.waiters)
 	}
@@ -63,21 +65,13 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 	}
-	dearer, err := takePermits(ctx, out)
-	if err != nil {
+	if err := takePermits(ctx, out); err != nil {
 		return err
 	}
-	traced, err := p.look(ctx, out)
-	if err != nil {
+	if err := p.look(ctx, out); err != nil {
 		return err
 	}
-	if err := errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3)); err != nil || !p.check {
-		return err
-	}
-	return check(out, slices.Concat(results.demands(), demandsOf(contended), []demand{
-		{what: "throughput with tracing by that without", value: traced, least: leastTraced},
-		{what: fmt.Sprintf("cost of one of %d permits by that of a single one", manyPermits), value: dearer, most: mostDearer},
-	}))
+	return errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3))
 }
 
 // A plan has the settings from the command line.
@@ -98,10 +92,13 @@ func parse(args []string) (*plan, error) {
 	flags.Var(&p.callers, "c", "numbers of concurrent callers, a `list` with commas")
 	flags.DurationVar(&p.duration, "d", time.Second, "length of one repetition")
 	flags.IntVar(&p.reps, "reps", 5, "number of repetitions; the table has their medians")
-	flags.BoolVar(&p.check, "check", false, "exit with 1 if redlock is too slow, compared with the fastest of the others")
+	flags.BoolVar(&p.check, "check", false, "measure only counts, and exit with 1 if one exceeds its limit; requires valgrind")
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
 	_ = flags.Parse(args) // ends the program if it fails
+	if p.check && flags.NFlag() > 1 {
+		return nil, errors.New("-check takes no other flags")
+	}
 	if err := p.problem(flags.Args()); err != nil {
 		return nil, err
 	}
@@ -117,14 +114,6 @@ func (p *plan) problem(rest []string) error {
 		return fmt.Errorf("-d %v is outside 10ms to %v", p.duration, lockTTL)
 	case p.reps < 1:
 		return fmt.Errorf("-reps %d: the least is 1", p.reps)
-	}
-	if !p.check {
-		return nil
-	}
-	for _, r := range ratios {
-		if r.in != overNetwork && !(slices.Contains(p.nodes, r.in.nodes) && slices.Contains(p.callers, r.in.callers)) {
-			return fmt.Errorf("-check needs %v: add it to -n and -c", r.in)
-		}
 	}
 	return nil
 }
@@ -244,6 +233,7 @@ var columns = []struct {
 	{"p99 µs", p99, 9, 0, true},
 	{"ops/s", rate, 9, 0, true},
 	{"range %", rateRange, 9, 0, false},
+	{"CPU µs/op", cpu, 11, 1, true},
 	{"allocs/op", allocs, 11, 1, true},
 	{"goroutines", goroutines, 12, 0, false},
 	{"commands/op", commands, 13, 2, false},
@@ -280,7 +270,7 @@ func printRows(out io.Writer, s setting, by map[string]figures) {
 // fastest returns the name of the other library with the most locks per second.
 func fastest(by map[string]figures) (name string) {
 	for other, f := range by {
-		if other != ours && (name == "" || f[rate] > by[name][rate]) {
+		if other != ours && other != oursGuarded && (name == "" || f[rate] > by[name][rate]) {
 			name = other
 		}
 	}
@@ -299,65 +289,10 @@ func row(f, base figures) string {
 }
 
 func printLegend(out io.Writer) {
-	fmt.Fprintln(out, `goroutines   the most at any time, beside the callers' own
+	fmt.Fprintln(out, `CPU µs/op    user and system time of the client process; with a round trip time, it includes the simulated links
+goroutines   the most at any time, beside the callers' own
 commands/op  sent to all masters together, by their own count; what scripts call is not counted
 left/1000    lock keys on all masters together at the end, for every 1000 operations`)
 }
 
 func pad(s string, width int) string { return fmt.Sprintf("%-*s", width, s) }
-
-// ratios are the limits for redlock's figures, divided by those of the fastest of the others.
-var ratios = []struct {
-	in          setting
-	figure      figure
-	what        string
-	least, most float64 // 0: no limit
-}{
-	{in: setting{nodes: 1, callers: 1}, figure: p50, what: "p50", most: 2.5},
-	{in: setting{nodes: 1, callers: 16}, figure: rate, what: "ops/s", least: 0.8},
-	{in: setting{nodes: 1, callers: 128}, figure: rate, what: "ops/s", least: 0.9},
-	{in: setting{nodes: 3, callers: 1}, figure: p50, what: "p50", most: 1.1},
-	{in: setting{nodes: 3, callers: 16}, figure: rate, what: "ops/s", least: 1.4},
-	{in: setting{nodes: 3, callers: 128}, figure: rate, what: "ops/s", least: 1.4},
-	{in: setting{nodes: 5, callers: 1}, figure: p50, what: "p50", most: 1.1},
-	{in: setting{nodes: 5, callers: 16}, figure: rate, what: "ops/s", least: 1.8},
-	{in: setting{nodes: 5, callers: 128}, figure: rate, what: "ops/s", least: 2},
-	{in: setting{nodes: 3, callers: 16}, figure: allocs, what: "allocs/op", most: 1},
-	{in: overNetwork, figure: p50, what: "p50", most: 1.1},
-}
-
-func (all results) demands() (found []demand) {
-	for _, r := range ratios {
-		by := all[r.in]
-		rival := fastest(by)
-		what := fmt.Sprintf("%v: %s by that of %s", r.in, r.what, rival)
-		found = append(found, demand{what, by[ours][r.figure] / by[rival][r.figure], r.least, r.most})
-	}
-	return found
-}
-
-// A demand is a limit for something that was measured.
-type demand struct {
-	what        string
-	value       float64
-	least, most float64 // 0: no limit
-}
-
-// check prints whether redlock meets each demand, and returns an error if it does not meet all.
-func check(out io.Writer, demands []demand) error {
-	kept := true
-	for _, d := range demands {
-		verdict, limit := "ok", fmt.Sprintf("at most %v", d.most)
-		if d.least > 0 {
-			limit = fmt.Sprintf("at least %v", d.least)
-		}
-		if !(d.value >= d.least && (d.most == 0 || d.value <= d.most)) { // also if it is not a number
-			kept, verdict = false, "MISSED"
-		}
-		fmt.Fprintf(out, "check %s is %.2f, %s wanted: %s\n", d.what, d.value, limit, verdict)
-	}
-	if !kept {
-		return errors.New("redlock misses a limit")
-	}
-	return nil
-}

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,6 +36,7 @@ const (
 	p50        figure = iota // µs of an operation
 	p99                      // µs of an operation
 	rate                     // operations per second
+	cpu                      // µs of the client's CPU time, per operation
 	allocs                   // heap allocations, per operation
 	goroutines               // the highest number at any time, without the callers' own
 	commands                 // sent to all masters together, per operation
@@ -62,6 +64,7 @@ type run struct {
 	took       []time.Duration // of every operation that succeeded, the shortest first
 	failed     []error
 	elapsed    time.Duration
+	cpu        time.Duration
 	allocs     uint64
 	goroutines int
 	commands   int
@@ -74,6 +77,7 @@ func (r run) figures() figures {
 		p50:        micros(r.quantile(0.50)),
 		p99:        micros(r.quantile(0.99)),
 		rate:       ops / r.elapsed.Seconds(),
+		cpu:        micros(r.cpu) / ops,
 		allocs:     float64(r.allocs) / ops,
 		goroutines: float64(r.goroutines),
 		commands:   float64(r.commands) / ops,
@@ -120,9 +124,11 @@ func observe(ctx context.Context, m *masters, c contestant, p peer, callers int,
 		return r, err
 	}
 	runtime.GC() // so that the garbage of the last run is not collected in this one
+	used := cpuTime()
 	peak, mallocs, start := watchGoroutines(), mallocCount(), time.Now()
 	err = t.work(ctx, d)
 	r.elapsed, r.allocs, r.goroutines = time.Since(start), mallocCount()-mallocs, peak()-callers
+	r.cpu = cpuTime() - used
 	if err != nil {
 		return r, err
 	}
@@ -136,6 +142,13 @@ func observe(ctx context.Context, m *masters, c contestant, p peer, callers int,
 	after, err := m.calls(ctx, c.sends)
 	r.commands = after - before
 	return r, err
+}
+
+// cpuTime returns the user and system time of this process, which excludes the masters.
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 func mallocCount() uint64 {

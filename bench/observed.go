@@ -13,11 +13,7 @@ import (
 	"github.com/redquorum/locks/tracing"
 )
 
-const (
-	observedCallers = 16
-	// leastTraced is the share of the throughput that must be left with tracing.
-	leastTraced = 0.75
-)
+const observedCallers = 16
 
 // observed are the ways to observe a client, from none to spans and metrics of everything.
 var observed = []contestant{
@@ -26,26 +22,26 @@ var observed = []contestant{
 	{name: "tracing", sends: contestants[0].sends, open: openTraced},
 }
 
-// look prints what it costs to observe a client. It returns the share of the throughput that is left with tracing.
-func (p *plan) look(ctx context.Context, out io.Writer) (traced float64, err error) {
+// look prints what it costs to observe a client.
+func (p *plan) look(ctx context.Context, out io.Writer) (err error) {
 	m, err := startMasters(ctx, 3)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
 	by, err := p.byTurns(ctx, m, observed, observedCallers)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	alone := by[observed[0].name]
 	fmt.Fprintf(out, "Observed by, N=3 c=%d:", observedCallers)
 	for _, c := range observed {
 		f := by[c.name]
-		traced = f[rate] / alone[rate]
+		traced := f[rate] / alone[rate]
 		fmt.Fprintf(out, " %s %.0f ops/s (%.2f), %.1f allocs/op;", c.name, f[rate], traced, f[allocs])
 	}
 	fmt.Fprint(out, "\n\n")
-	return traced, nil
+	return nil
 }
 
 // tracedPeer makes spans and metrics of everything that it does, and sends them nowhere.

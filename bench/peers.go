@@ -47,6 +47,9 @@ type contestant struct {
 // ours is this module's library.
 const ours = "redlock"
 
+// oursGuarded is the same with the restart guard, which is off by default on one master. Only it batches there.
+const oursGuarded = "redlock, guarded"
+
 // reference is the one that we compare with where there is only one.
 const reference = "redsync v4.18"
 
@@ -57,6 +60,7 @@ var contestants = []contestant{
 	{name: "redsync+rueidis", sends: []string{"set", "evalsha", "eval"}, open: openRedsyncOverRueidis},
 	{name: "redislock v0.9", sends: []string{"evalsha", "eval"}, open: openRedislock, single: true},
 	{name: "rueidislock v1.0", sends: []string{"evalsha", "eval"}, open: openRueidislock, single: true},
+	{name: oursGuarded, sends: []string{"evalsha", "eval"}, open: openGuarded(), single: true},
 }
 
 // on returns the contestants that work with this many masters.
@@ -69,6 +73,27 @@ type redlockPeer struct{ client *redlock.Client }
 
 func openRedlock(opts ...redlock.ClientOption) func(addrs []string) (peer, error) {
 	return func(addrs []string) (peer, error) { return newRedlockPeer(addrs, opts...) }
+}
+
+// openGuarded opens redlock with the restart guard on one master.
+func openGuarded(opts ...redlock.ClientOption) func(addrs []string) (peer, error) {
+	return func(addrs []string) (peer, error) {
+		if err := skipQuarantine(addrs[0]); err != nil {
+			return nil, err
+		}
+		return newRedlockPeer(addrs, append(slices.Clone(opts), redlock.WithRestartGuard(true))...)
+	}
+}
+
+// skipQuarantine writes the restart record that a lone master has after its first quarantine, which takes WithMaxTTL.
+// A short WithMaxTTL would be no substitute: locks that outlast it take a slower path.
+func skipQuarantine(addr string) error {
+	ctx, admin := context.Background(), redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: time.Minute})
+	info, err := admin.InfoMap(ctx, "server").Result()
+	if err == nil {
+		err = admin.Set(ctx, "{lock}:redlock:node", info["Server"]["run_id"], 0).Err()
+	}
+	return errors.Join(err, admin.Close())
 }
 
 func newRedlockPeer(addrs []string, opts ...redlock.ClientOption) (redlockPeer, error) {

@@ -13,7 +13,6 @@ import (
 const (
 	manyPermits = 10_000
 	heldPermits = manyPermits / 2
-	mostDearer  = 2 // one of many permits may cost the masters this many times as much as a single one
 )
 
 // permits takes permits of a semaphore instead of locks.
@@ -30,33 +29,33 @@ func (p permits) acquire(ctx context.Context, name string) (lock, error) {
 	return lease, nil
 }
 
-// takePermits prints how much longer a master works for one of many permits than for a single one. It returns this
-// ratio. The master itself measures the time.
-func takePermits(ctx context.Context, out io.Writer) (ratio float64, err error) {
+// takePermits prints how much longer a master works for one of many permits than for a single one.
+// The master itself measures the time.
+func takePermits(ctx context.Context, out io.Writer) (err error) {
 	m, err := startMasters(ctx, 3)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
 	p, err := newRedlockPeer(m.addrs(), redlock.WithTTL(5*time.Minute))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = errors.Join(err, p.close()) }()
 	one, many := permits{p, 1}, permits{p, manyPermits}
 	leases, err := acquireMany(ctx, many, heldPermits, func(int) string { return "many" })
 	if err != nil {
-		return 0, err
+		return err
 	}
 	cheap, err := m.work(ctx, one, "one")
 	if err != nil {
-		return 0, err
+		return err
 	}
 	dear, err := m.work(ctx, many, "many")
-	ratio = float64(dear) / float64(cheap)
+	ratio := float64(dear) / float64(cheap)
 	fmt.Fprintf(out, "Permits: one of %d, with %d held, costs a master %.2f times the time of an only one; %d leases were lost\n\n",
 		manyPermits, heldPermits, ratio, releaseMany(ctx, leases))
-	return ratio, err
+	return err
 }
 
 // work returns how long the first master runs scripts, in µs, while a lock is taken many times.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,7 +20,7 @@ import (
 
 const (
 	// startLimit is how long a redis-server may take to come up.
-	startLimit = 10 * time.Second
+	startLimit = 2 * time.Minute
 	// startTries is how often a server is started, as somebody else may take its port at the last moment.
 	startTries = 5
 )
@@ -41,14 +42,15 @@ type server struct {
 }
 
 // startMasters starts n servers and waits until they are up. If it fails, none is left.
-func startMasters(ctx context.Context, n int) (*masters, error) {
+// A wrapper is a command, with its arguments, that runs redis-server in its own process.
+func startMasters(ctx context.Context, n int, wrapper ...string) (*masters, error) {
 	dir, err := os.MkdirTemp("", "redlock-bench-")
 	if err != nil {
 		return nil, err
 	}
 	m := &masters{dir: dir}
 	for range n {
-		s, err := bringUp(ctx, dir)
+		s, err := bringUp(ctx, dir, wrapper)
 		if err != nil {
 			return nil, errors.Join(err, m.stop())
 		}
@@ -110,9 +112,9 @@ func (m *masters) flush(ctx context.Context) error {
 }
 
 // bringUp starts one server and waits until it is up.
-func bringUp(ctx context.Context, dir string) (*server, error) {
+func bringUp(ctx context.Context, dir string, wrapper []string) (*server, error) {
 	for try := 1; ; try++ {
-		s, err := startServer(dir)
+		s, err := startServer(dir, wrapper)
 		if err != nil {
 			return nil, err
 		}
@@ -127,7 +129,7 @@ func bringUp(ctx context.Context, dir string) (*server, error) {
 }
 
 // startServer starts one server. It does not wait.
-func startServer(dir string) (*server, error) {
+func startServer(dir string, wrapper []string) (*server, error) {
 	port, err := freePort()
 	if err != nil {
 		return nil, err
@@ -137,9 +139,9 @@ func startServer(dir string) (*server, error) {
 		log:    filepath.Join(dir, port+".log"),
 		exited: make(chan struct{}),
 	}
-	s.cmd = exec.Command("redis-server", //nolint:gosec // what varies is a port and a directory of this program's own
-		"--bind", "127.0.0.1", "--port", port,
+	args := append(slices.Clone(wrapper), "redis-server", "--bind", "127.0.0.1", "--port", port,
 		"--save", "", "--appendonly", "no", "--dir", dir, "--logfile", s.log)
+	s.cmd = exec.Command(args[0], args[1:]...) //nolint:gosec // all arguments are this program's own
 	// The server has its own process group. So ctrl-C in the terminal reaches only this program, which ends the servers
 	// when nobody uses them any more.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -150,7 +152,7 @@ func startServer(dir string) (*server, error) {
 		_ = s.cmd.Wait() // the error says only that the server has ended; waitUp reports this with the log
 		close(s.exited)
 	}()
-	s.admin = redis.NewClient(&redis.Options{Addr: s.addr})
+	s.admin = redis.NewClient(&redis.Options{Addr: s.addr, ReadTimeout: time.Minute})
 	return s, nil
 }
 
@@ -183,6 +185,11 @@ func (s *server) waitUp(ctx context.Context) error {
 
 // answers reports whether our process answers. Another one may have taken the port.
 func (s *server) answers(ctx context.Context) bool {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.addr) // go-redis would log every refused connection
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
 	info, err := s.admin.Info(ctx, "server").Result()
 	return err == nil && strings.Contains(info, fmt.Sprintf("process_id:%d\r\n", s.cmd.Process.Pid))
 }

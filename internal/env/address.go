@@ -62,19 +62,13 @@ func parseAddress(address string) (Master, error) {
 	if strings.HasSuffix(u.Host, "]") {
 		u.Host += ":" // go-redis 9.19 doubles the brackets of an IPv6 address without a port
 	}
-	parse, topology := parseServer, ""
+	topology := ""
 	if match := schemePattern.FindStringSubmatch(u.Scheme); match != nil {
 		u.Scheme, topology = "redis"+match[1], match[2]
 	}
-	switch topology {
-	case "sentinel":
-		parse = parseSentinel
-	case "cluster":
-		parse = parseCluster
-	}
-	m, err := parse(u.String())
+	m, err := parseURL(topology, u)
 	if err != nil {
-		return Master{}, cmp.Or(syntaxError(address), componentError(*u, parse))
+		return Master{}, cmp.Or(syntaxError(address), componentError(topology, *u))
 	}
 	m.isBare, m.lacksHost = isBare, u.Scheme != "unix" && u.Hostname() == ""
 	m.common = commonParts{u.Scheme == "rediss", topology, u.User.String(), u.RawQuery, m.DB()}
@@ -109,19 +103,17 @@ func checkBareHosts(masters []Master) error {
 const bareHostAdvice = "give each master its own URL, as in rediss://a:6379/2,rediss://b:6379/2, " +
 	"and name further Sentinels or cluster nodes with addr=host:port parameters"
 
-func parseServer(address string) (Master, error) {
-	opt, err := redis.ParseURL(address)
-	return Master{Server: opt}, err
-}
-
-func parseSentinel(address string) (Master, error) {
-	opt, err := redis.ParseFailoverURL(address)
-	return Master{Sentinel: opt}, err
-}
-
-func parseCluster(address string) (Master, error) {
-	opt, err := redis.ParseClusterURL(address)
-	return Master{Cluster: opt}, err
+// parseURL parses u as go-redis does for the topology that its scheme has named.
+func parseURL(topology string, u *url.URL) (m Master, err error) {
+	switch topology {
+	case "sentinel":
+		m.Sentinel, err = redis.ParseFailoverURL(u.String())
+	case "cluster":
+		m.Cluster, err = redis.ParseClusterURL(u.String())
+	default:
+		m.Server, err = redis.ParseURL(u.String())
+	}
+	return m, err
 }
 
 // checkTopology rejects Sentinel and cluster URLs that go-redis accepts, but that do not lead to the intended master.

@@ -53,12 +53,12 @@ func syntaxError(address string) error {
 	return nil
 }
 
-// componentError finds the path or parameter for which parse rejects u, by trying one at a time.
-func componentError(u url.URL, parse func(string) (Master, error)) error {
+// componentError finds the path or parameter for which parseURL rejects u, by trying one at a time.
+func componentError(topology string, u url.URL) error {
 	params := strings.Split(u.RawQuery, "&")
 	i := slices.IndexFunc(append([]string{""}, params...), func(query string) bool {
 		u.RawQuery = query
-		_, err := parse(u.String())
+		_, err := parseURL(topology, &u)
 		return err != nil
 	})
 	if i <= 0 {

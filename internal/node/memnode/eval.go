@@ -3,11 +3,9 @@ package memnode
 import (
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/parse"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/script"
@@ -38,32 +36,24 @@ func newInterpreter() *interpreter {
 	return in
 }
 
-// programs caches compiled scripts by digest.
+// programs caches the bytecode of scripts by digest.
 var programs sync.Map
 
-// compile returns the bytecode of s, from the cache if possible.
-func compile(s *script.Script) (*lua.FunctionProto, error) {
+// load returns s as a function, and compiles it if no interpreter has done so.
+func (in *interpreter) load(s *script.Script) (*lua.LFunction, error) {
 	known, _ := programs.Load(s.Digest)
 	if program, ok := known.(*lua.FunctionProto); ok {
-		return program, nil
+		return in.state.NewFunctionFromProto(program), nil
 	}
-	chunk, err := parse.Parse(strings.NewReader(s.Text), "script")
-	if err != nil {
-		return nil, err
-	}
-	program, err := lua.Compile(chunk, "script")
+	f, err := in.state.LoadString(s.Text)
 	if err == nil {
-		programs.Store(s.Digest, program)
+		programs.Store(s.Digest, f.Proto)
 	}
-	return program, err
+	return f, err
 }
 
 // eval runs the script of a batch, like EVAL. It returns the reply as a client reads it.
 func (s *store) eval(ops []*node.Op) (reply any, err error) {
-	program, err := compile(script.Of(ops[0]))
-	if err != nil {
-		return nil, err
-	}
 	var in *interpreter
 	select {
 	case in = <-interpreters:
@@ -77,12 +67,15 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 		default: // the free list is full
 		}
 	}()
-	in.store = s
+	program, err := in.load(script.Of(ops[0]))
+	if err != nil {
+		return nil, err
+	}
 	keys, args := script.Split(new(script.Writer).Batch(ops, false))
-	in.keys = keys
+	in.store, in.keys = s, keys
 	in.state.SetGlobal("KEYS", stringTable(keys))
 	in.state.SetGlobal("ARGV", stringTable(args))
-	if err := in.state.CallByParam(lua.P{Fn: in.state.NewFunctionFromProto(program), NRet: 1, Protect: true}); err != nil {
+	if err := in.state.CallByParam(lua.P{Fn: program, NRet: 1, Protect: true}); err != nil {
 		return nil, err
 	}
 	defer in.state.Pop(1)

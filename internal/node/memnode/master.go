@@ -31,7 +31,9 @@ type Master struct {
 
 // NewMaster returns a running, empty master.
 func NewMaster(name string) *Master {
-	m := &Master{name: name, nodes: map[*Node]bool{}, subscriptions: map[*subscription]bool{}, clock: newClock()}
+	m := &Master{name: name, nodes: map[*Node]bool{}, subscriptions: map[*subscription]bool{}}
+	now := time.Now()
+	m.clock = clock{real: now, shown: now, rate: 1}
 	m.store = &store{keys: map[string]entry{}, purgeAt: minPurgeSize, publish: m.publish}
 	m.startProcess()
 	return m
@@ -174,14 +176,14 @@ func (m *Master) Set(key, value string) {
 func (m *Master) ClockRate(rate float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.clock.setRate(rate)
+	m.clock = clock{real: time.Now(), shown: m.clock.now(), rate: rate}
 }
 
 // ClockStep moves the master's clock by d.
 func (m *Master) ClockStep(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.clock.step(d)
+	m.clock.shown = m.clock.shown.Add(d)
 }
 
 // Now returns the time on the master's clock.
@@ -213,15 +215,6 @@ type clock struct {
 	rate        float64
 }
 
-func newClock() clock {
-	now := time.Now()
-	return clock{real: now, shown: now, rate: 1}
-}
-
 func (c *clock) now() time.Time {
 	return c.shown.Add(time.Duration(float64(time.Since(c.real)) * c.rate))
 }
-
-func (c *clock) setRate(rate float64) { *c = clock{real: time.Now(), shown: c.now(), rate: rate} }
-
-func (c *clock) step(d time.Duration) { c.shown = c.shown.Add(d) }

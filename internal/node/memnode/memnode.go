@@ -9,8 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -20,6 +21,7 @@ import (
 var (
 	errStopped  = errors.New("connection refused")
 	errConnLost = errors.New("connection reset")
+	errFrozen   = errors.New("no answer")
 	errClosed   = errors.New("the client is closed")
 )
 
@@ -39,10 +41,9 @@ type Node struct {
 type inflightCall struct {
 	call    *node.Call
 	op      *node.Op  // outlives call.Op, since a call that has timed out still runs
-	at      time.Time // when it arrives
+	at      time.Time // when it arrives, unless an earlier one is still in transit
 	vote    node.Vote // set once op has run
 	timeout *time.Timer
-	once    sync.Once // the reply and the timeout race to answer call
 }
 
 // New returns a connection to a new master. See [NewMaster] and [Master.Connect].
@@ -76,11 +77,11 @@ func (n *Node) Put(c *node.Call) {
 		c.Answer(v)
 		return
 	}
-	m := &inflightCall{call: c, op: c.Op}
+	m := &inflightCall{call: c, op: c.Op, at: time.Now().Add(n.delay / 2)}
 	m.timeout = time.AfterFunc(n.timeout, func() {
-		m.answer(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
+		c.Answer(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
 	})
-	n.inbox = appendInOrder(n.inbox, m, time.Now().Add(n.delay/2))
+	n.inbox = append(n.inbox, m)
 	n.scheduleDelivery()
 	n.mu.Unlock()
 }
@@ -96,13 +97,20 @@ func (n *Node) RunBatch(ops []*node.Op) []node.Vote {
 	return n.runBatch(script.NextBatch(ops))
 }
 
-// appendInOrder appends m to arrive at the given time, but not before its predecessor.
-func appendInOrder(box []*inflightCall, m *inflightCall, at time.Time) []*inflightCall {
-	if len(box) > 0 && at.Before(box[len(box)-1].at) {
-		at = box[len(box)-1].at
+// Scan implements [node.Scanner]. It never blocks: it ignores [Master.Delay], and fails immediately on a frozen master.
+func (n *Node) Scan(_ context.Context, substring string, keep func(key string) bool) ([]string, error) {
+	n.mu.Lock()
+	frozen, err := n.frozen, n.unreachable()
+	n.mu.Unlock()
+	if err != nil {
+		return nil, err
 	}
-	m.at = at
-	return append(box, m)
+	if frozen {
+		return nil, errFrozen
+	}
+	return slices.DeleteFunc(n.Keys(), func(key string) bool {
+		return !strings.Contains(key, substring) || !keep(key)
+	}), nil
 }
 
 // scheduleDelivery sets the timer for the next arrival. The caller holds mu.
@@ -134,8 +142,8 @@ func (n *Node) deliver() {
 	for len(n.inbox) > 0 && !n.frozen && !n.inbox[0].at.After(now) {
 		m := n.inbox[0]
 		n.inbox = n.inbox[1:]
-		m.vote = n.run(m.op)
-		n.outbox = appendInOrder(n.outbox, m, now.Add(n.delay-n.delay/2))
+		m.vote, m.at = n.run(m.op), now.Add(n.delay-n.delay/2)
+		n.outbox = append(n.outbox, m)
 	}
 	var replied []*inflightCall
 	for len(n.outbox) > 0 && !n.outbox[0].at.After(now) {
@@ -151,11 +159,10 @@ func (n *Node) deliver() {
 
 // complete answers the call unless it has timed out.
 func (m *inflightCall) complete(v node.Vote) {
-	m.timeout.Stop()
-	m.answer(v)
+	if m.timeout.Stop() {
+		m.call.Answer(v)
+	}
 }
-
-func (m *inflightCall) answer(v node.Vote) { m.once.Do(func() { m.call.Answer(v) }) }
 
 // Serve arranges for the connection to close when ctx is done. It returns immediately, so a test that never cancels ctx
 // leaves no goroutine in its synctest bubble.
@@ -170,18 +177,14 @@ func (n *Node) close() {
 	n.closed = true
 	delete(n.nodes, n)
 	lost := n.takeInflight()
-	var subs []*subscription
-	for s := range n.subscriptions {
-		if s.node == n {
-			subs = append(subs, s)
-			delete(n.subscriptions, s)
-		}
-	}
+	subscriptions := maps.Clone(n.subscriptions)
+	maps.DeleteFunc(n.subscriptions, func(s *subscription, _ bool) bool { return s.node == n })
 	n.mu.Unlock()
 	answerLost(lost)
-	for _, s := range subs {
-		s.quit()
-		<-s.done
+	for s := range subscriptions {
+		if s.node == n {
+			s.stop()
+		}
 	}
 }
 

@@ -1,7 +1,7 @@
 package memnode
 
 import (
-	"sync"
+	"context"
 	"time"
 )
 
@@ -11,8 +11,7 @@ type subscription struct {
 	channel   string
 	onMessage func(message string)
 	onState   func(err error)
-	quit      func() // stops the delivery goroutine; idempotent
-	done      chan struct{}
+	stop      func() // unsubscribes and waits for a running callback; idempotent
 	wake      chan struct{}
 
 	// Guarded by the master's mu:
@@ -20,90 +19,73 @@ type subscription struct {
 	queue  []delivery // in transit, oldest first
 }
 
-// delivery is a message, or a change of state.
+// delivery is the callback for a message or a change of state, and when it is due.
 type delivery struct {
-	at      time.Time
-	message string
-	isState bool
-	err     error
+	at       time.Time
+	callback func()
 }
 
 // Listen subscribes to channel. One goroutine delivers messages and state changes, each after half a round trip.
 func (n *Node) Listen(channel string, onMessage func(message string), onState func(err error)) (stop func()) {
-	quit := make(chan struct{})
-	s := &subscription{
-		node: n, channel: channel, onMessage: onMessage, onState: onState, done: make(chan struct{}), wake: make(chan struct{}, 1),
-		quit: sync.OnceFunc(func() { close(quit) }),
-	}
-	n.mu.Lock()
-	err := n.unreachable()
-	s.active = err == nil
-	if !n.closed {
-		n.subscriptions[s] = true
-	}
-	s.enqueue(delivery{isState: true, err: err})
-	n.mu.Unlock()
-	go func() {
-		defer close(s.done)
-		for n.deliverNext(s, quit) {
-		}
-	}()
-	return func() {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	s := &subscription{node: n, channel: channel, onMessage: onMessage, onState: onState, wake: make(chan struct{}, 1)}
+	s.stop = func() {
 		n.mu.Lock()
 		delete(n.subscriptions, s)
 		n.mu.Unlock()
-		s.quit()
-		<-s.done
+		cancel()
+		<-done
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closed {
+		n.subscriptions[s] = true
+	}
+	s.setState(n.unreachable())
+	go func() {
+		defer close(done)
+		for ctx.Err() == nil {
+			s.deliverNext(ctx)
+		}
+	}()
+	return s.stop
 }
 
-// enqueue schedules d for delivery. The caller holds mu.
-func (s *subscription) enqueue(d delivery) {
-	d.at = time.Now().Add(s.node.delay / 2)
-	if last := len(s.queue) - 1; last >= 0 && d.at.Before(s.queue[last].at) {
-		d.at = s.queue[last].at
-	}
-	s.queue = append(s.queue, d)
+// setState activates s if err is nil, deactivates it otherwise, and notifies it. The caller holds mu.
+func (s *subscription) setState(err error) {
+	s.active = err == nil
+	s.enqueue(func() { s.onState(err) })
+}
+
+// enqueue schedules callback behind the earlier ones. The caller holds mu.
+func (s *subscription) enqueue(callback func()) {
+	s.queue = append(s.queue, delivery{time.Now().Add(s.node.delay / 2), callback})
 	select {
 	case s.wake <- struct{}{}:
 	default: // a wake-up is already pending
 	}
 }
 
-// deliverNext runs the callback for the next delivery if it is due, and otherwise waits. It reports false once quit is
-// closed.
-func (n *Node) deliverNext(s *subscription, quit <-chan struct{}) bool {
-	n.mu.Lock()
-	var next delivery
+// deliverNext runs the oldest callback if it is due, and otherwise waits for a reason to look again.
+func (s *subscription) deliverNext(ctx context.Context) {
 	var due <-chan time.Time // nil blocks forever
-	now := time.Now()
+	s.node.mu.Lock()
 	if len(s.queue) > 0 {
-		next = s.queue[0]
-		if next.at.After(now) {
-			due = time.After(next.at.Sub(now))
-		} else {
+		next := s.queue[0]
+		if !next.at.After(time.Now()) {
 			s.queue = s.queue[1:]
+			s.node.mu.Unlock()
+			next.callback()
+			return
 		}
+		due = time.After(time.Until(next.at))
 	}
-	n.mu.Unlock()
-	switch {
-	case next.at.IsZero(), due != nil:
-		select {
-		case <-s.wake:
-		case <-due:
-		case <-quit:
-			return false
-		}
-	case next.isState:
-		s.onState(next.err)
-	default:
-		s.onMessage(next.message)
-	}
+	s.node.mu.Unlock()
 	select {
-	case <-quit:
-		return false
-	default:
-		return true
+	case <-s.wake:
+	case <-due:
+	case <-ctx.Done():
 	}
 }
 
@@ -112,7 +94,7 @@ func (m *Master) publish(channel, message string) (receivers int) {
 	for s := range m.subscriptions {
 		if s.active && s.channel == channel {
 			receivers++
-			s.enqueue(delivery{message: message})
+			s.enqueue(func() { s.onMessage(message) })
 		}
 	}
 	return receivers
@@ -122,9 +104,8 @@ func (m *Master) publish(channel, message string) (receivers int) {
 // that change. The caller holds mu.
 func (m *Master) setSubscriptionState(err error) {
 	for s := range m.subscriptions {
-		if active := err == nil; active != s.active {
-			s.active = active
-			s.enqueue(delivery{isState: true, err: err})
+		if s.active != (err == nil) {
+			s.setState(err)
 		}
 	}
 }

@@ -28,17 +28,20 @@ const (
 )
 
 // String returns the name of the operation.
-func (k Kind) String() string {
-	if k == 0 || int(k) >= len(kindNames) {
-		return "unknown operation"
-	}
-	return kindNames[k]
-}
+func (k Kind) String() string { return nameOf(k, kindNames, "unknown operation") }
 
-var kindNames = [...]string{
+var kindNames = []string{
 	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
 	Enqueue: "join", Renew: "renew", Dequeue: "leave", Inspect: "inspect", Check: "check", Probe: "probe",
 	ListLong: "list", CopyLong: "copy",
+}
+
+// nameOf returns names[value], or unknown if there is no such name.
+func nameOf[T ~uint8](value T, names []string, unknown string) string {
+	if int(value) >= len(names) || names[value] == "" {
+		return unknown
+	}
+	return names[value]
 }
 
 // Primitive is a kind of lock.
@@ -55,18 +58,8 @@ const (
 
 // String returns the name of the primitive.
 func (p Primitive) String() string {
-	switch p {
-	case Mutex:
-		return "mutex"
-	case Semaphore:
-		return "semaphore"
-	case Reader:
-		return "reader"
-	case Writer:
-		return "writer"
-	default:
-		return "unknown primitive"
-	}
+	names := []string{Mutex: "mutex", Semaphore: "semaphore", Reader: "reader", Writer: "writer"}
+	return nameOf(p, names, "unknown primitive")
 }
 
 // TicketTTL is how long a ticket lives after a heartbeat. ReservationTTL is how long a free lock is reserved for the

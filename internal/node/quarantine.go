@@ -68,10 +68,14 @@ func (g *RestartGuard) ObserveVote(v Vote) {
 // QuarantinePolicy returns the script argument that says whether a master without a record may be new, and how long to
 // quarantine it. It is empty if the guard is disabled.
 func (g *RestartGuard) QuarantinePolicy() string {
-	if g.voted.Load() {
+	switch {
+	case g == nil:
+		return ""
+	case g.voted.Load():
 		return g.oldPolicy
+	default:
+		return g.newPolicy
 	}
-	return g.newPolicy
 }
 
 // Record is the restart state that a master stores in a key without expiry. It has one of two forms:

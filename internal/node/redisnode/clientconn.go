@@ -18,13 +18,18 @@ type clientConn struct {
 	replies chan noRetryCmd
 }
 
-// newClientConn returns a connection for the calls that q sends to shard. It first makes go-redis log in there, as that
-// may take longer than a call is allowed to, and so that the calls to a dead shard fail at once and are not in doubt.
-func (n *Node) newClientConn(q *sendQueue, shard redis.Cmdable) (conn, error) {
+// newClientConn returns a connection for the calls that q sends to shard, which is nil without a cluster. It first
+// makes go-redis log in there, as that may take longer than a call is allowed to, and so that the calls to a dead shard
+// fail at once and are not in doubt.
+func (n *Node) newClientConn(q *sendQueue, shard *redis.Client) (conn, error) {
+	server := n.client
+	if shard != nil {
+		server = shard
+	}
 	ctx, finish := q.withLoginTimeout(q.ctx)
 	defer finish()
 	go n.reloadSlotsUntil(ctx) // the client's own timeouts may be far longer than a failover
-	ping := shard.Pipeline()   // which may have a pool of its own
+	ping := server.Pipeline()  // which may have a pool of its own
 	_ = ping.Process(ctx, noRetryCmd{redis.NewCmd(ctx, "ping")})
 	info := ping.Info(ctx, "server")
 	if _, err := ping.Exec(ctx); err != nil && !isServerError(err) { // an error reply is left to the calls

@@ -38,7 +38,7 @@ func TestClientConn_TimesOut(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // no read timeout
 	t.Cleanup(func() { _ = user.Close() })
-	n := serve(t, Wrap("user", user, shortTimeout))
+	n := serve(t, wrap("user", user, shortTimeout))
 	awaitReply(t, n)
 	s.Freeze()
 	defer s.Thaw()
@@ -60,8 +60,8 @@ func TestClientConn_DisablesClusterRetries(t *testing.T) {
 		},
 	})
 	defer client.Close()
-	n := serve(t, Wrap("cluster", client, timeout))
-	p, err := n.newClientConn(n.queue, client)
+	n := serve(t, wrap("cluster", client, timeout))
+	p, err := n.newClientConn(n.queue, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestClientConn_DisablesRetries(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: shortTimeout}) // three retries by default
 	t.Cleanup(func() { _ = user.Close() })
-	n := serve(t, Wrap("user", user, timeout))
+	n := serve(t, wrap("user", user, timeout))
 	a := newVoteRecorder()
 	n.Put(call(a, node.Acquire, "x", "a"))
 	a.next(t)

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
 )
 
 // clusterClient is a *redis.ClusterClient, or a type that embeds one.
@@ -24,73 +24,52 @@ type clusterClient interface {
 // an unresponsive shard delays only its own keys. Calls for one name stay in order unless its slot moves to another
 // server. A client that is not a cluster client has a single shard.
 func (n *Node) routeByShard() {
-	r := &shardRouter{node: n, queues: map[*redis.Client]*sendQueue{}}
-	r.cluster, _ = n.client.(clusterClient)
-	defer r.workers.Wait()
-	defer n.queue.failAll(unsentVote(errClosed))
+	cluster, _ := n.client.(clusterClient)
+	queues := map[*redis.Client]*sendQueue{}
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer n.queue.failQueued()
 	for n.queue.awaitWork() {
 		calls := n.queue.dequeue(maxQueued)
 		if _, recheck := n.queue.takeRecheck(); recheck {
-			for _, q := range r.queues {
+			for _, q := range queues {
 				q.reconnect()
 			}
 		}
 		ctx, finish := n.queue.withLoginTimeout(n.queue.ctx) // loading the slot map requires a login
 		for i, c := range calls {
-			if err := r.route(ctx, c); err != nil {
+			shard, err := shardOf(ctx, cluster, c.Op)
+			if err != nil {
 				answerAll(calls[i:], n.queue.unreachableVote(err)) // their lookups would fail too
 				break
+			}
+			q := queues[shard]
+			if q == nil {
+				q = newSendQueue(n.queue.ctx, n.queue.timeout, nil)
+				q.login = func(context.Context) (conn, error) { return n.newClientConn(q, shard) }
+				queues[shard] = q
+				workers.Go(q.run)
+			}
+			if cluster != nil && c.Op.Kind == node.Probe {
+				workers.Go(func() { probeCluster(cluster, q, c) })
+			} else {
+				q.put(c)
 			}
 		}
 		finish()
 	}
 }
 
-// shardRouter is the state of routeByShard.
-type shardRouter struct {
-	node    *Node
-	cluster clusterClient                // nil if the wrapped client is not one
-	queues  map[*redis.Client]*sendQueue // by shard; without a cluster, the only key is nil
-	workers sync.WaitGroup
-}
-
-// route passes c to the queue of its shard.
-func (r *shardRouter) route(ctx context.Context, c *node.Call) (err error) {
-	var shard *redis.Client
-	server := r.node.client
-	if r.cluster != nil {
-		if shard, err = r.cluster.MasterForKey(ctx, routingKey(c.Op)); err != nil {
-			return err
-		}
-		server = shard
+// shardOf returns the shard that runs op, or nil without a cluster.
+func shardOf(ctx context.Context, cluster clusterClient, op *node.Op) (*redis.Client, error) {
+	switch {
+	case cluster == nil:
+		return nil, nil //nolint:nilnil // the wrapped client is the only shard
+	case len(op.Keys) == 0: // a node-level operation
+		return cluster.MasterForKey(ctx, op.Guard.Record)
+	default:
+		return cluster.MasterForKey(ctx, op.Keys[0].Lock)
 	}
-	q := r.queues[shard]
-	if q == nil {
-		q = r.node.newShardQueue(server)
-		r.queues[shard] = q
-		r.workers.Go(q.run)
-	}
-	if r.cluster != nil && c.Op.Kind == node.Probe {
-		r.workers.Go(func() { probeCluster(r.cluster, q, c) })
-	} else {
-		q.put(c)
-	}
-	return nil
-}
-
-// routingKey returns the key by which a cluster routes op.
-func routingKey(op *node.Op) string {
-	if len(op.Keys) == 0 { // a node-level operation
-		return op.Guard.Record
-	}
-	return op.Keys[0].Lock
-}
-
-// newShardQueue returns a queue for the calls that the wrapped client sends to shard.
-func (n *Node) newShardQueue(shard redis.Cmdable) *sendQueue {
-	q := newSendQueue(n.queue.ctx, n.queue.timeout, nil)
-	q.login = func(context.Context) (conn, error) { return n.newClientConn(q, shard) }
-	return q
 }
 
 // reloadSlotsAfter makes a cluster client fetch its slot map in the background if err is a network error. On its own,
@@ -125,14 +104,9 @@ func probeCluster(cluster clusterClient, q *sendQueue, c *node.Call) {
 		if err != nil && !isServerError(err) { // INFO may be denied
 			return fmt.Errorf("shard %s: %w", shard.Options().Addr, err)
 		}
-		info := map[string]string{}
-		for line := range strings.Lines(text) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-			info[name] = value
-		}
 		mu.Lock()
 		defer mu.Unlock()
-		infos = append(infos, info)
+		infos = append(infos, script.ParseInfo(text))
 		return nil
 	})
 	c.MarkReused() // go-redis may have used old connections

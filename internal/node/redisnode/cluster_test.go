@@ -33,7 +33,7 @@ func nameOn(t *testing.T, cluster *redis.ClusterClient, s *redistest.Server) str
 func TestCluster_IsolatesFrozenShard(t *testing.T) {
 	servers, cluster := redistest.StartCluster(t, 2)
 	healthy, frozen := nameOn(t, cluster, servers[0]), nameOn(t, cluster, servers[1])
-	n := serve(t, Wrap("cluster", cluster, timeout))
+	n := serve(t, wrap("cluster", cluster, timeout))
 	late, a := newVoteRecorder(), newVoteRecorder()
 	servers[1].Freeze()
 	defer servers[1].Thaw()
@@ -118,7 +118,7 @@ func TestCluster_FollowsFailover(t *testing.T) {
 			var master atomic.Int32
 			opt := redis.ClusterOptions{ReadTimeout: shortTimeout, DialerRetries: 1}
 			cluster := shardOver(t, opt, func() []*redistest.Server { return servers[master.Load():][:1] })
-			n := serve(t, Wrap("cluster", cluster, shortTimeout))
+			n := serve(t, wrap("cluster", cluster, shortTimeout))
 			awaitReply(t, n)
 			fail(servers[0])
 			defer servers[0].Kill() // closing the client could wait forever for a read from a frozen server
@@ -137,7 +137,7 @@ func TestCluster_FollowsFailoverDuringLogin(t *testing.T) {
 	servers := redistest.Start(t, 2)
 	var master atomic.Int32
 	opt := redis.ClusterOptions{ReadTimeout: time.Hour}
-	n := serve(t, Wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers[master.Load():][:1] }),
+	n := serve(t, wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers[master.Load():][:1] }),
 		shortTimeout))
 	servers[0].Freeze()
 	defer servers[0].Kill()
@@ -157,7 +157,7 @@ func TestCluster_ReconnectReachesShards(t *testing.T) {
 		}
 		return "", "", err
 	}}
-	n := serve(t, Wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers }), timeout))
+	n := serve(t, wrap("cluster", shardOver(t, opt, func() []*redistest.Server { return servers }), timeout))
 	refuse.Store(true)
 	if verify(n) == nil {
 		t.Fatal("the shard is not down")
@@ -181,14 +181,14 @@ func TestCluster_SlowLoginGetsThrough(t *testing.T) {
 		return "", "", ctx.Err()
 	}
 	cluster := shardOver(t, opt, func() []*redistest.Server { return servers })
-	awaitReply(t, serve(t, Wrap("cluster", cluster, shortTimeout)))
+	awaitReply(t, serve(t, wrap("cluster", cluster, shortTimeout)))
 }
 
 func TestCluster_ProbeReportsWorstShard(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 2, "--appendonly", "yes")
 	cluster := shardOver(t, redis.ClusterOptions{DialerRetries: 1}, func() []*redistest.Server { return servers })
-	n := serve(t, Wrap("cluster", cluster, timeout))
+	n := serve(t, wrap("cluster", cluster, timeout))
 	probe := func() node.Vote { return nodetest.Ask(n, &node.Op{Kind: node.Probe, Guard: batchGuard}) }
 	want := func(field, value string) {
 		t.Helper()

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/redquorum/locks/internal/node"
 )
 
 const (
@@ -116,14 +114,15 @@ func (q *sendQueue) connect() {
 // only the n calls that were queued at its start fail.
 func (q *sendQueue) failWaiting(n int, err error) {
 	v := q.unreachableVote(err)
-	var failed []*node.Call
 	q.mu.Lock()
-	if q.recheck {
-		failed = slices.Clone(q.calls[:n])
-		q.calls = slices.Delete(q.calls, 0, n)
-	} else {
-		failed = q.markDown(v)
+	if !q.recheck {
+		if q.down == nil {
+			q.lastPut = time.Now()
+		}
+		n, q.down = len(q.calls), v
 	}
+	failed := slices.Clone(q.calls[:n])
+	q.calls = slices.Delete(q.calls, 0, n)
 	q.mu.Unlock()
 	answerAll(failed, v)
 }
@@ -146,15 +145,6 @@ func (q *sendQueue) takeRecheck() (queued int, recheck bool) {
 // isExpired reports whether the connection is too old, or has been idle for too long.
 func (q *sendQueue) isExpired() bool {
 	return !q.failover && (time.Since(q.lastSend) > q.maxIdle || q.maxLifetime > 0 && time.Since(q.dialedAt) > q.maxLifetime)
-}
-
-// replaceBroken closes a broken connection. It connects again at once only if the old one has carried calls: otherwise
-// an idle client would reconnect forever to a server that closes idle connections.
-func (q *sendQueue) replaceBroken() {
-	q.disconnect()
-	if q.used {
-		q.connect()
-	}
 }
 
 // followMaster keeps the queue on the master that the Sentinels name, which only a new connection reveals. It starts a

@@ -77,14 +77,6 @@ func (n *Node) addRemedy(err error) error {
 	return err
 }
 
-// serverError is an error reply read by redigo.
-type serverError string
-
-func (r serverError) Error() string { return string(r) }
-
-// RedisError implements [redis.Error].
-func (serverError) RedisError() {}
-
 // configError reports that a server is unusable until an address or a setting changes.
 type configError string
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node/script"
 )
 
 func TestClassifyError_TransientOrPermanent(t *testing.T) {
@@ -33,7 +35,7 @@ func TestClassifyError_TransientOrPermanent(t *testing.T) {
 		"CROSSSLOT Keys in request don't hash to the same slot":                            true,
 		"ERR unknown command 'evalsha'":                                                    true,
 	} {
-		if replied, permanent := classifyError(serverError(text)); !replied || permanent != wantPermanent {
+		if replied, permanent := classifyError(script.ReplyError(text)); !replied || permanent != wantPermanent {
 			t.Errorf("%s: answered %v, permanent %v, want permanent %v", text, replied, permanent, wantPermanent)
 		}
 	}

@@ -252,3 +252,8 @@ func (n *Node) newSessionClient(opt *redis.Options, conn net.Conn) *redis.Client
 	o.Dialer = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	return redis.NewClient(&o)
 }
+
+// wrap returns a node for client that has a registry of its own.
+func wrap(name string, client redis.UniversalClient, timeout time.Duration) *Node {
+	return new(ServerRegistry).Wrap(name, client, timeout)
+}

@@ -23,7 +23,7 @@ var (
 // login connects, authenticates and identifies the server. go-redis performs the handshake, since it understands all of
 // the user's options. It cannot write while awaiting replies, so redigo then takes over to pipeline the commands.
 func (n *Node) login(ctx context.Context) (conn, error) {
-	s, err := n.openSession(ctx, n.dialer, n.opt)
+	s, err := n.openSession(ctx, n.dialer)
 	if err != nil {
 		return nil, n.hello.diagnose(nil, err)
 	}
@@ -40,20 +40,7 @@ func (n *Node) login(ctx context.Context) (conn, error) {
 		return nil, n.addRemedy(err)
 	}
 	_ = s.SetDeadline(time.Time{}) // clear the deadline left by go-redis
-	return &nodeConn{newRESPConn(s), n, record}, nil
-}
-
-// nodeConn is a node's dedicated connection.
-type nodeConn struct {
-	*respConn
-	node   *Node
-	record node.Record // of the server at login; empty if it does not tell
-}
-
-// Receive returns the next reply, and adds the remedy to an error.
-func (c *nodeConn) Receive() (any, error) {
-	reply, err := c.respConn.Receive()
-	return reply, c.node.addRemedy(err)
+	return n.newNodeConn(s, record), nil
 }
 
 // handshake logs in on s and then calls first, which completes the login. On failure it closes s.

@@ -2,7 +2,8 @@
 //
 // A call waits in a sendQueue, whose goroutine maintains the connection, and is then written to a pipelinedConn as a
 // Lua script call, batched with its neighbors where possible. A node from [ServerRegistry.Open] has a dedicated
-// connection for this; a node from [Wrap] goes through the user's client. Subscriptions and scans bypass the queue.
+// connection for this; one from [ServerRegistry.Wrap] goes through the user's client. Subscriptions and scans bypass
+// the queue.
 package redisnode
 
 import (
@@ -66,19 +67,10 @@ func (r *ServerRegistry) Open(name string, opt *redis.Options, timeout time.Dura
 // Wrap returns a node that sends its calls through client. It is for clients, such as cluster clients, whose
 // connections cannot be recreated from their options. Calls fail after timeout, although a read in progress may last
 // until the client's own timeout. The node does not close client; see [Node.Own]. Wrap performs no I/O.
-func Wrap(name string, client redis.UniversalClient, timeout time.Duration) *Node {
-	n := &Node{
-		name: name, registry: new(ServerRegistry), client: client,
-		queue: newSendQueue(context.Background(), timeout, nil), shutdownTimeout: wrappedShutdownTimeout,
-	}
-	n.run = n.routeByShard
-	return n
-}
-
-// Wrap is like [Wrap], but the node's errors name the registry's key prefix.
 func (r *ServerRegistry) Wrap(name string, client redis.UniversalClient, timeout time.Duration) *Node {
-	n := Wrap(name, client, timeout)
-	n.registry = r
+	queue := newSendQueue(context.Background(), timeout, nil)
+	n := &Node{name: name, registry: r, client: client, queue: queue, shutdownTimeout: wrappedShutdownTimeout}
+	n.run = n.routeByShard
 	return n
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -99,13 +98,11 @@ func (r *ServerRegistry) reportUnguarded(n *Node, reason error) {
 	}
 }
 
-var runIDPattern = regexp.MustCompile(`(?m)^run_id:([[:xdigit:]]+)`)
-
 // registerShard registers a server behind a wrapped client, given its reply to INFO. Two nodes that share a shard are
 // the same cluster.
 func (r *ServerRegistry) registerShard(info string, n *Node) error {
-	if m := runIDPattern.FindStringSubmatch(info); m != nil && IsRunID(m[1]) {
-		return r.register(m[1], n)
+	if id := script.ParseInfo(info)["run_id"]; IsRunID(id) {
+		return r.register(id, n)
 	}
 	return nil
 }

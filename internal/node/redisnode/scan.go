@@ -25,20 +25,15 @@ var (
 	globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
 )
 
-// shardIterator is a *redis.ClusterClient, or a type that embeds one.
-type shardIterator interface {
-	ForEachMaster(ctx context.Context, f func(ctx context.Context, shard *redis.Client) error) error
-}
-
 // Scan implements [node.Scanner]. It opens a separate connection, on which the node timeout applies to each page. A
-// node from [Wrap] uses the wrapped client and its timeouts.
+// node from [ServerRegistry.Wrap] uses the wrapped client and its timeouts.
 func (n *Node) Scan(ctx context.Context, substring string, keep func(key string) bool) ([]string, error) {
 	s := &keyScan{match: "*" + globEscaper.Replace(substring) + "*", keep: keep}
 	var err error
 	switch client := n.client.(type) {
 	case nil:
 		err = n.scanNewConn(ctx, s)
-	case shardIterator:
+	case clusterClient:
 		err = client.ForEachMaster(ctx, func(ctx context.Context, shard *redis.Client) error { return s.run(ctx, shard) })
 	default:
 		// A cluster would route each SCAN to an arbitrary shard, and the result would be silently incomplete.
@@ -64,7 +59,7 @@ func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
 
 	d := newDialer(n.opt, n.queue.timeout)
 	dialTimeout := time.AfterFunc(scanDialSteps*n.queue.timeout, cancel) // a deadline on ctx would also end the connection
-	conn, err := n.openSession(ctx, d, n.opt)
+	conn, err := n.openSession(ctx, d)
 	if timedOut := !dialTimeout.Stop(); timedOut && err != nil {
 		return d.stallError()
 	}

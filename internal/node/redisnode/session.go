@@ -16,9 +16,8 @@ import (
 // is a [redis.PubSub] of that client, which is the only way to give it a connection that stays out of its pool.
 type session struct {
 	net.Conn
-	pubsub    *redis.PubSub
-	onConnect func(ctx context.Context, conn *redis.Conn) error // the user's; may be nil
-	stop      func() bool
+	pubsub *redis.PubSub
+	stop   func() bool
 
 	// Set by logIn.
 	dialed  bool
@@ -30,15 +29,13 @@ type session struct {
 type sessionKey struct{}
 
 // openSession dials a connection that is closed when ctx is done, so reads and writes need not watch ctx.
-func (n *Node) openSession(ctx context.Context, d *dialer, opt *redis.Options) (*session, error) {
+func (n *Node) openSession(ctx context.Context, d *dialer) (*session, error) {
 	conn, err := d.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &session{
-		Conn: conn, pubsub: n.loginClient.Subscribe(ctx), onConnect: opt.OnConnect,
-		stop: context.AfterFunc(ctx, func() { _ = conn.Close() }),
-	}, nil
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	return &session{Conn: conn, pubsub: n.loginClient.Subscribe(ctx), stop: stop}, nil
 }
 
 // logIn sends the first command, which makes go-redis log in. An error reply is no failure, as PING may be denied.
@@ -72,12 +69,12 @@ func dialSession(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 // onSessionConnect is the last step of go-redis's part of a login.
-func onSessionConnect(ctx context.Context, conn *redis.Conn) error {
+func (n *Node) onSessionConnect(ctx context.Context, conn *redis.Conn) error {
 	s, _ := ctx.Value(sessionKey{}).(*session) // dialSession has found it
-	if s.client = conn; s.onConnect == nil {
+	if s.client = conn; n.opt.OnConnect == nil {
 		return nil
 	}
-	return s.onConnect(ctx, conn)
+	return n.opt.OnConnect(ctx, conn)
 }
 
 // newLoginClient returns the client of the node's sessions, which never retries and observes the node timeout. It skips
@@ -90,7 +87,7 @@ func (n *Node) newLoginClient() *redis.Client {
 		Username: opt.Username, Password: opt.Password,
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
 
-		Dialer: dialSession, OnConnect: onSessionConnect,
+		Dialer: dialSession, OnConnect: n.onSessionConnect,
 		ReadTimeout: timeout, WriteTimeout: timeout, ContextTimeoutEnabled: true, MaxRetries: -1,
 		Protocol:        2, // redigo supports only RESP2
 		DisableIdentity: true,

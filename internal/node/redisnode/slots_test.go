@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node/script"
 )
 
 // serveSamples replies to the samples of detectSlots, cycling through replies.
@@ -50,7 +52,7 @@ func TestDetectSlots_ToleratesTransientErrors(t *testing.T) {
 				client := n.newSessionClient(n.opt, socket)
 				defer client.Close()
 
-				err := r.detectSlots(t.Context(), client.Conn(), n, serverError("CROSSSLOT"))
+				err := r.detectSlots(t.Context(), client.Conn(), n, script.ReplyError("CROSSSLOT"))
 				if (err != nil) != tt.wantErr || err != nil && !replyContains(err, "CLUSTERDOWN") {
 					t.Errorf("error %v, want CLUSTERDOWN: %v", err, tt.wantErr)
 				}

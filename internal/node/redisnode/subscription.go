@@ -141,7 +141,7 @@ func (s *subscription) subscribe() error {
 		}
 		return s.receiveMessages(pubsub)
 	}
-	sess, err := s.node.openSession(s.ctx, s.dialer, s.node.opt)
+	sess, err := s.node.openSession(s.ctx, s.dialer)
 	if err != nil {
 		return err
 	}

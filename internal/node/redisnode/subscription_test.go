@@ -226,10 +226,10 @@ func TestSubscription_StopInterrupts(t *testing.T) {
 		"a dial that ignores ctx": {open(redis.Options{Dialer: hang}), false, func(*eventRecorder) { <-dialing }},
 		"a handshake":             {open(redis.Options{Addr: s.Addr}), true, quiet},
 		"a confirmation":          {open(redis.Options{Addr: startSubscribeServer(t)}), false, quiet},
-		"a user's silence":        {serve(t, Wrap("", user, timeout)), false, up},
+		"a user's silence":        {serve(t, wrap("", user, timeout)), false, up},
 		"silence":                 {open(redis.Options{Addr: s.Addr}), false, up},
 		"a wait":                  {open(redis.Options{Addr: s.Addr, Username: "x", Password: "p"}), false, down},
-		"a user's handshake":      {serve(t, Wrap("", user, timeout)), true, quiet},
+		"a user's handshake":      {serve(t, wrap("", user, timeout)), true, quiet},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.frozen {
@@ -312,7 +312,7 @@ func TestSubscription_LeavesWrappedClientOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		s := redistest.Start(t, 1)[0]
 		user := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol})
-		n := serve(t, Wrap("user", user, timeout))
+		n := serve(t, wrap("user", user, timeout))
 		e, stop := listen(t, n, func(l *subscription) { l.pingInterval = shortTimeout / 10 })
 		e.wantUp(t)
 		e.wantMessage(t, user, "a")

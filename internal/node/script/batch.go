@@ -111,7 +111,7 @@ func (w *Writer) addBatch(ops []*node.Op) {
 		w.add(len(all))
 	}
 	if len(acquires) > 0 {
-		w.addInterned(quarantinePolicy(ops[0]))
+		w.addInterned(ops[0].Guard.QuarantinePolicy())
 		w.addColumns(acquires, acquireKeys, len(acquires[0]))
 	}
 	for _, s := range all {
@@ -129,13 +129,13 @@ func (w *Writer) addColumns(rows [][]any, from, to int) {
 	}
 }
 
-// opError is the error reply to one operation of a batch.
-type opError string
+// ReplyError is an error reply of the server, to a command or to one operation of a batch.
+type ReplyError string
 
-func (e opError) Error() string { return string(e) }
+func (e ReplyError) Error() string { return string(e) }
 
-// RedisError marks it as an error reply of the server.
-func (opError) RedisError() {}
+// RedisError makes go-redis recognize it as an error reply.
+func (ReplyError) RedisError() {}
 
 // DecodeBatch appends to votes one vote for each of ops, from the reply to [Writer.Batch]. failed returns the vote of
 // an operation whose reply is an error.
@@ -154,7 +154,7 @@ func DecodeBatch(votes []node.Vote, ops []*node.Op, reply any, failed func(error
 		if len(replies) != len(ops) {
 			votes = append(votes, unexpected(op, reply))
 		} else if text, isError := replies[next[op.Kind]].(string); isError {
-			votes = append(votes, failed(opError(text)))
+			votes = append(votes, failed(ReplyError(text)))
 		} else {
 			votes = append(votes, Decode(op, replies[next[op.Kind]]))
 		}

@@ -33,15 +33,7 @@ var grantKeys = concat(guardKeys, tombstoneKey, fenceKeys, reservationKeys, lock
 // grantArgs appends the arguments of mutex/grant.lua.
 func grantArgs(op *node.Op, w *Writer) {
 	w.add(op.Holder, len(op.Keys), op.TTL.Milliseconds(), op.Floor, op.CounterTTL.Milliseconds())
-	w.add(quarantinePolicy(op), op.Lifetime.Milliseconds())
-}
-
-// quarantinePolicy returns the policy of the restart guard, or "" if it is off.
-func quarantinePolicy(op *node.Op) string {
-	if !op.Guard.Enabled() {
-		return ""
-	}
-	return op.Guard.QuarantinePolicy()
+	w.add(op.Guard.QuarantinePolicy(), op.Lifetime.Milliseconds())
 }
 
 func mutexReleaseArgs(op *node.Op, w *Writer) {

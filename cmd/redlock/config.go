@@ -138,6 +138,9 @@ func withAuthAdvice(err error) error {
 	if denied {
 		advice += ", and what the user may do"
 	}
+	if os.Getenv(env.Password) == "" && strings.Contains(os.Getenv(env.Withheld), "password") {
+		advice += "; the enclosing redlock run has removed " + env.Password + ": give it --keep-env"
+	}
 
 	return fmt.Errorf("%w; %s", err, advice)
 }

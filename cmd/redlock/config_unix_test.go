@@ -98,3 +98,16 @@ func TestRestartGuard_SetByFlagOrVariable(t *testing.T) {
 	expectOutput(t, 0, "", "run", "--wait", "0", "job", "--", "true")
 	expectOutput(t, exitWarnings, "append-only", "doctor")
 }
+
+func TestConfig_OpenEnvNamesKeepEnv(t *testing.T) {
+	t.Setenv(nodesVariable, "a:1")
+	for _, entry := range withoutSecrets() {
+		if name, value, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "REDLOCK_") {
+			t.Setenv(name, value)
+		}
+	}
+	t.Setenv(nodesVariable, "")
+	if _, err := redlock.OpenEnv(); err == nil || !strings.Contains(err.Error(), "--keep-env") {
+		t.Errorf("OpenEnv: %v", err)
+	}
+}

@@ -259,10 +259,6 @@ func (o *runOptions) wouldDeadlock(ctx context.Context, l redlock.Locker) bool {
 	return own > 0 && own >= o.permits // otherwise another holder may release a permit
 }
 
-// withheldVariable lists what enclosing invocations have removed from the environment, "nodes" or "password", so that
-// the errors of a nested client can name the cause.
-const withheldVariable = "REDLOCK_WITHHELD"
-
 // childEnv returns the command's environment, by default without the masters' addresses and password. For duplicate
 // names os/exec uses the last entry, so the innermost lock wins.
 func (o *runOptions) childEnv(lease *redlock.Lease) []string {
@@ -284,7 +280,7 @@ func (o *runOptions) childEnv(lease *redlock.Lease) []string {
 
 // withoutSecrets returns the environment without the masters' addresses and password.
 func withoutSecrets() []string {
-	own, withheld := os.Environ(), strings.Fields(os.Getenv(withheldVariable))
+	own, withheld := os.Environ(), strings.Fields(os.Getenv(env.Withheld))
 	for _, variable := range []string{nodesVariable, env.Password} {
 		own = slices.DeleteFunc(own, func(entry string) bool {
 			name, _, _ := strings.Cut(entry, "=")
@@ -295,7 +291,7 @@ func withoutSecrets() []string {
 		}
 	}
 	if len(withheld) > 0 {
-		own = append(own, withheldVariable+"="+strings.Join(withheld, " "))
+		own = append(own, env.Withheld+"="+strings.Join(withheld, " "))
 	}
 	return own
 }

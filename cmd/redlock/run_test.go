@@ -95,8 +95,8 @@ func TestRun_KeepEnv(t *testing.T) {
 		return startWithEnv(t, []string{"REDLOCK_PASSWORD=secret"}, nodes, args...)
 	}
 	nested("--keep-env", "").expect(0, 0, "")
-	nested("", "").expect(exitUsage, 1, "no masters")
-	nested("", "--node "+nodes[0]).expect(exitNoQuorum, 1, "check user and password")
+	nested("", "").expect(exitUsage, 1, "REDLOCK_NODES: give it --keep-env")
+	nested("", "--node "+nodes[0]).expect(exitNoQuorum, 1, "REDLOCK_PASSWORD: give it --keep-env")
 }
 
 // The winner keeps running until the loser has given up.

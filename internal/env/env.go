@@ -33,6 +33,7 @@ const (
 	Nodes        = "REDLOCK_NODES"
 	Password     = "REDLOCK_PASSWORD"
 	RestartGuard = "REDLOCK_RESTART_GUARD"
+	Withheld     = "REDLOCK_WITHHELD" // what redlock run has removed: "nodes", "password"
 	keyPrefix    = "REDLOCK_KEY_PREFIX"
 	tlsCA        = "REDLOCK_TLS_CA"
 	tlsCert      = "REDLOCK_TLS_CERT"
@@ -93,6 +94,9 @@ func (s *Settings) Read() error {
 				return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
 			}
 		}
+	}
+	if len(s.URLs) == 0 && strings.Contains(os.Getenv(Withheld), "nodes") {
+		return fmt.Errorf("no masters: the enclosing redlock run has removed %s: give it --keep-env", Nodes)
 	}
 	return nil
 }

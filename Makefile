@@ -65,8 +65,8 @@ compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past r
 	cd integration && go test -vet=off -count=1 -tags compat $(TESTFLAGS) ./compat
 
 .PHONY: nightly
-nightly: ## Run the long checks: long, servers, go-redis, mutants, sim, soak and fuzz
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long servers go-redis mutants sim soak fuzz
+nightly: ## Run the long checks: long, servers, go-redis, costs, mutants, sim, soak and fuzz
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long servers go-redis costs mutants sim soak fuzz
 
 .PHONY: long
 long: ## Run the library's load tests at full size, on every primitive
@@ -163,6 +163,10 @@ interop: ## Let this library, redsync and node-redlock compete for the same key
 .PHONY: versus
 versus: ## Count what goes wrong under the same faults with this library and with redsync (ROUNDS, PAUSES)
 	@cd integration && REDLOCK_ROUNDS=$(ROUNDS) REDLOCK_PAUSES=$(PAUSES) go test -count=1 -v ./versus | sed -n 's/^.*_test.go:[0-9]*: //p'
+
+.PHONY: costs
+costs: ## Check the instructions, commands and allocations per lock; requires valgrind
+	@cd bench && go run . -check
 
 .PHONY: bench
 bench: ## Compare speed with other libraries (module bench/), and write docs/speed.svg

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"strconv"
 	"testing"
 	"time"
@@ -65,8 +64,9 @@ func TestBatch_FastPathLeavesRulesToGeneralScript(t *testing.T) {
 				alone.ForceTombstone = true // prevents batching, and has no other effect
 				ops, want = append(ops, &op), append(want, votesOf(t, general, &alone)...)
 			}
-			if got := votesOf(t, batched, ops...); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(batched.keys, general.keys) {
-				t.Errorf("%s, %d names:\n got %+v\n     %+v\nwant %+v\n     %+v", name, len(names), got, batched.keys, want, general.keys)
+			got := fmt.Sprintf("%+v\n%+v", votesOf(t, batched, ops...), batched.keys)
+			if want := fmt.Sprintf("%+v\n%+v", want, general.keys); got != want {
+				t.Errorf("%s, %d names:\n%s\nwant\n%s", name, len(names), got, want)
 			}
 		}
 	}

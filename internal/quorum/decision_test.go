@@ -8,13 +8,13 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// parseVotes reads one vote for each word:
+// parseVotes reads a list of votes:
 //
 //	ok      granted            ahead  a waiter comes first   down  no usable reply
 //	A, B    held by A, by B    gone   the claim is missing   auth  a permanent error
 //	A+      by A and others    A-     A's minimum hold
 func parseVotes(text string) (t tally, votes []node.Vote) {
-	for word := range strings.FieldsSeq(text) {
+	for word := range strings.SplitSeq(text, ",") {
 		v := node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: word[:1]}
 		switch {
 		case word == "ok":
@@ -44,63 +44,63 @@ func TestDecide(t *testing.T) {
 		want, interrupted Decision
 	}{
 		{take, "ok", Won, Won},
-		{take, "ok ok A", Won, Won},
-		{take, "ok ok ok down down", Won, Won},
+		{take, "ok,ok,A", Won, Won},
+		{take, "ok,ok,ok,down,down", Won, Won},
 
 		// A majority refuses for one cause.
 		{take, "A", Taken, Taken},
-		{take, "A A ok", Taken, Taken},
-		{take, "A A down", Taken, Taken},
-		{take, "A+ B+ ok", Taken, Taken},
-		{take, "ahead ahead ok", Taken, Taken},
-		{take, "A- A ok", Taken, Taken},
-		{take, "A- ok down", Taken, Taken},
-		{retake, "A A down", Taken, Taken},
+		{take, "A,A,ok", Taken, Taken},
+		{take, "A,A,down", Taken, Taken},
+		{take, "A+,B+,ok", Taken, Taken},
+		{take, "ahead,ahead,ok", Taken, Taken},
+		{take, "A-,A,ok", Taken, Taken},
+		{take, "A-,ok,down", Taken, Taken},
+		{retake, "A,A,down", Taken, Taken},
 
 		// A majority refuses, and the caller has no grant.
-		{take, "A B down", Taken, Taken},
-		{take, "A B ahead", Taken, Taken},
+		{take, "A,B,down", Taken, Taken},
+		{take, "A,B,ahead", Taken, Taken},
 
 		// The lock may be free.
-		{take, "A B ok", Split, Split},
-		{take, "A ok down", Split, Split},
-		{take, "A- B ok", Split, Split},    // a minimum hold that has ended on the others
-		{retake, "A B down", Split, Split}, // perhaps its own attempt, and one that has given way to that
-		{take, "A ahead ok", Split, Split},
-		{take, "A+ B ok", Split, Split},
-		{take, "A A B ok ok", Split, Split},
-		{take, "A ok", Split, Split},
-		{take, "A A ok ok", Split, Split},
+		{take, "A,B,ok", Split, Split},
+		{take, "A,ok,down", Split, Split},
+		{take, "A-,B,ok", Split, Split},    // a minimum hold that has ended on the others
+		{retake, "A,B,down", Split, Split}, // perhaps its own attempt, and one that has given way to that
+		{take, "A,ahead,ok", Split, Split},
+		{take, "A+,B,ok", Split, Split},
+		{take, "A,A,B,ok,ok", Split, Split},
+		{take, "A,ok", Split, Split},
+		{take, "A,A,ok,ok", Split, Split},
 
 		// Too few vote, whatever they say.
 		{take, "down", NoQuorum, Interrupted},
-		{take, "A down down", NoQuorum, Interrupted},
-		{take, "A- down down", NoQuorum, Interrupted},
-		{take, "A down", NoQuorum, Interrupted},
-		{take, "ok auth down", NoQuorum, Interrupted},
-		{take, "ok auth auth", Rejected, Interrupted},
-		{take, "A A auth", Taken, Taken},
+		{take, "A,down,down", NoQuorum, Interrupted},
+		{take, "A-,down,down", NoQuorum, Interrupted},
+		{take, "A,down", NoQuorum, Interrupted},
+		{take, "ok,auth,down", NoQuorum, Interrupted},
+		{take, "ok,auth,auth", Rejected, Interrupted},
+		{take, "A,A,auth", Taken, Taken},
 
-		{takeOver, "A A gone", Taken, Taken},
-		{takeOver, "gone gone A", Lost, Lost},
-		{takeOver, "A B ok", Lost, Lost},
-		{takeOver, "gone down down", NoQuorum, Interrupted},
+		{takeOver, "A,A,gone", Taken, Taken},
+		{takeOver, "gone,gone,A", Lost, Lost},
+		{takeOver, "A,B,ok", Lost, Lost},
+		{takeOver, "gone,down,down", NoQuorum, Interrupted},
 
-		{lastSlot, "A A ok", Taken, Taken},
-		{lastSlot, "A B ok", Split, Split},
-		{lastSlot, "ahead ahead ok", Split, Split},
+		{lastSlot, "A,A,ok", Taken, Taken},
+		{lastSlot, "A,B,ok", Split, Split},
+		{lastSlot, "ahead,ahead,ok", Split, Split},
 
-		{complete, "ok ok gone", Won, Won},
-		{complete, "A A ok", Split, Split},
-		{complete, "gone gone gone", Split, Split},
-		{complete, "ok down down", NoQuorum, Interrupted},
+		{complete, "ok,ok,gone", Won, Won},
+		{complete, "A,A,ok", Split, Split},
+		{complete, "gone,gone,gone", Split, Split},
+		{complete, "ok,down,down", NoQuorum, Interrupted},
 
-		{maintain, "ok ok gone", Won, Won},
-		{maintain, "gone gone ok", Lost, Lost},
-		{maintain, "gone down", Lost, Lost},
-		{maintain, "ok gone down", NoQuorum, Interrupted},
-		{maintain, "down down down", NoQuorum, Interrupted},
-		{maintain, "ok auth auth", Rejected, Interrupted},
+		{maintain, "ok,ok,gone", Won, Won},
+		{maintain, "gone,gone,ok", Lost, Lost},
+		{maintain, "gone,down", Lost, Lost},
+		{maintain, "ok,gone,down", NoQuorum, Interrupted},
+		{maintain, "down,down,down", NoQuorum, Interrupted},
+		{maintain, "ok,auth,auth", Rejected, Interrupted},
 	} {
 		tally, votes := parseVotes(tt.votes)
 		if got := decide(tt.purpose, tally, votes, false); got != tt.want {

@@ -83,7 +83,8 @@ func (m *Manager) Wait(
 
 	// Callers of this client take turns unless the lock is fair, so that the masters see only one of them.
 	var position int
-	if w.local, position = m.local.join(req, backoff); position > 1 {
+	w.local, position = m.local.join(req, backoff)
+	if w.hasTurn = position == 1; !w.hasTurn {
 		onWait(position)
 	}
 	for attempt := 1; w.takeTurn(ctx); attempt++ {

@@ -17,22 +17,33 @@ func startStep(t *testing.T, nodes []string, name, script string) (r *cliProcess
 	t.Helper()
 	path, _ := tempPath(t, "step")
 	writeFile(t, path, "trap '' TERM HUP; echo $$ >$0.new; mv $0.new $0.pid; exec sleep 60\n", 0o600)
+	script = `(sleep 60 & echo $! >$0.orphan); ` + script
 	r = &cliProcess{t: t, cmd: redlockCommand(nodes, "run", "--kill-after", "1h", name, "--",
 		"sh", "-c", script, path, program(redlockName), nodes[0])}
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	r.start()
 	redistest.Eventually(t, "the step runs", exists(path+".pid"))
-	text, _ := os.ReadFile(path + ".pid")
-	step, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	step, orphan := readPID(t, path+".pid"), readPID(t, path+".orphan")
+
+	// The script can run before redlock has told the guardian of it. redlock reaps orphans only after that.
+	_ = syscall.Kill(orphan, syscall.SIGKILL)
+	redistest.Eventually(t, "redlock reaps an orphan", func() bool { return syscall.Kill(orphan, 0) != nil })
 	t.Cleanup(func() {
 		if isRunning(step) {
 			_ = syscall.Kill(step, syscall.SIGKILL)
 		}
 	})
 	return r, step
+}
+
+func readPID(t *testing.T, path string) int {
+	t.Helper()
+	text, _ := os.ReadFile(path)
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pid
 }
 
 // isRunning reports whether a process exists and is not a zombie.

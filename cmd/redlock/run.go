@@ -203,7 +203,7 @@ func (o *runOptions) acquireUntilSignal(
 
 // acquireError maps a failed acquisition to its exit code. With --quiet, contention has no message.
 func (o *runOptions) acquireError(err error) error {
-	if o.quiet && errors.Is(err, redlock.ErrNotAcquired) && !errors.Is(err, redlock.ErrUndecided) {
+	if o.quiet && errors.Is(err, redlock.ErrHeld) {
 		return &exitError{code: o.conflictCode}
 	}
 	return lockError(err, o.conflictCode)

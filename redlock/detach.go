@@ -35,7 +35,7 @@ func (l *Lease) Detach(ctx context.Context) (handle string, err error) {
 	}
 	defer l.endOp()
 	// Only masters that have the lock can vote for the successor, and an extension repairs the others.
-	if res := l.claim.StartExtension(max(l.Validity(), time.Millisecond)).Wait(ctx); res.Decision == quorum.Lost {
+	if res := l.claim.Extend(ctx, max(l.Validity(), time.Millisecond)); res.Decision == quorum.Lost {
 		return "", l.resultError(ctx, "detach", res)
 	}
 	if err := l.checkHeld("detach"); err != nil {

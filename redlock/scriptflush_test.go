@@ -57,3 +57,14 @@ func useAfterFlush(t *testing.T, c *redlock.Client, lock redlock.Locker, servers
 	run("release", func() error { return l.Release(ctx) })
 	run("health", func() error { _, err := c.Health(ctx); return err })
 }
+
+func TestScriptFlush_DetachReportsLostLock(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1)
+	l := locktest.Acquire(t, locktest.Open(t, servers).Mutex("a", redlock.WithTTL(time.Minute)))
+	locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil) // so that the client relies on the cache
+	servers[0].DB.FlushAll(t.Context())
+	servers[0].DB.ScriptFlush(t.Context())
+	_, err := l.Detach(t.Context())
+	locktest.WantErr(t, err, redlock.ErrLeaseLost)
+}

@@ -9,7 +9,7 @@ var lockMutants = []mutant{
 		"), req.TTL, start)", "), req.TTL, e.clock.Now())",
 		schedules(500)},
 	{"validity: an extension counts from the reply", quorum + "extend.go",
-		"e.withValidity(res, x.ttl, x.start)", "e.withValidity(res, x.ttl, e.clock.Now())",
+		"withValidity(res, x.ttl, x.start)", "withValidity(res, x.ttl, x.claim.engine.clock.Now())",
 		schedules(500)},
 	{"validity: an extension shortens the TTL", lua + "mutex/extend.lua",
 		"math.max(remaining[i], ttl)", "ttl",

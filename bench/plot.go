@@ -23,6 +23,9 @@ func (p *plan) pairs(all results, contended map[string]handOver) (found []pair) 
 		by := all[setting{nodes: n, callers: callers}]
 		rival := fastest(by)
 		found = append(found, pair{fmt.Sprintf("locks/s of %d callers, masters: %d", callers, n), by[ours][rate], by[rival][rate], rival})
+		if guarded, ok := by[oursGuarded]; ok {
+			found = append(found, pair{"the same, with the restart guard", guarded[rate], by[rival][rate], rival})
+		}
 	}
 	what := fmt.Sprintf("%d clients on one name, masters: %d", rivals, rivalMasters)
 	busiest := reference

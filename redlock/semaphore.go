@@ -17,8 +17,8 @@ type Semaphore struct{ spec lockSpec }
 // invalid, the methods of the result fail with [ErrInvalid]. [WithMinHold] and [WithFence] are not supported.
 //
 // All callers should pass the same number of permits. While they disagree, as during a deployment, there are never more
-// holders than the largest number. Each caller waits until there are fewer than its own, and later callers queue behind
-// it. The number does not affect speed.
+// holders than the largest number. While the masters are healthy, each caller waits until there are fewer than its own,
+// and can hold up later callers. The number does not affect speed.
 //
 // To hold both a mutex and a permit, acquire the mutex first, so that the permit is not idle during the wait.
 func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore {

@@ -129,6 +129,25 @@ func TestTry_LastPermitsHaveWinners(t *testing.T) {
 	}
 }
 
+// Holders with a larger limit leave one permit, but every slot of the smaller limit vacant. Each master grants that
+// permit to another caller, and then refuses the vacant slots because of its count.
+func TestTry_LastPermitOfLoweredLimitHasWinner(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		old, bySlot := cl.Client().Semaphore("a", 16), make([]*redlock.Lease, 16)
+		for range bySlot {
+			l := locktest.Acquire(t, old)
+			bySlot[l.Permit()] = l
+		}
+		for _, l := range bySlot[:9] {
+			locktest.Release(t, l)
+		}
+		time.Sleep(ms)
+		if winners := tryTogether(cl, withPermits(8), 3, sites(3, ms)); winners != 1 {
+			t.Errorf("%d winners", winners)
+		}
+	})
+}
+
 // Two callers get half of the votes each. The refusals name the other permit's holder, so they do not show which caller
 // is older.
 func TestTry_EvenSplitOfLastPermitHasWinner(t *testing.T) {

@@ -63,8 +63,10 @@ func decide(p purpose, t tally, votes []node.Vote, interrupted bool) Decision {
 	switch {
 	case p == complete:
 		return Split
-	case p == lastSlot && slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Reason == node.Ahead }):
-		return Split // one node had a slot to spare for this caller, whatever the others' queues say
+	case p == lastSlot && slices.ContainsFunc(votes, func(v node.Vote) bool { return v.Reason == node.Ahead || v.Shared }):
+		// One node had a permit to spare. Another names no holder of that slot, but counts tickets or other slots, which
+		// may be those of competing attempts.
+		return Split
 	case hasBlocker(votes):
 		return Taken
 	case p == takeOver:

@@ -89,6 +89,7 @@ func TestDecide(t *testing.T) {
 		{lastSlot, "A,A,ok", Taken, Taken},
 		{lastSlot, "A,B,ok", Split, Split},
 		{lastSlot, "ahead,ahead,ok", Split, Split},
+		{lastSlot, "A+,B+,ok", Split, Split},
 
 		{complete, "ok,ok,gone", Won, Won},
 		{complete, "A,A,ok", Split, Split},

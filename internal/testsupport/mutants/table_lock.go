@@ -87,6 +87,9 @@ var lockMutants = []mutant{
 		"kept == maxPendingReleases || ", "",
 		test(quorum, "TestReleaseRetry_QueueIsBounded")},
 
+	{"semaphore: attempts that fill a lowered limit count as holders", quorum + "decision.go",
+		"node.Ahead || v.Shared }", "node.Ahead }",
+		test(redlock, "TestTry_LastPermitOfLoweredLimitHasWinner")},
 	{"semaphore: a late acquire moves a permit", lua + "shared/semaphore.lua",
 		"local function isGranted()\n",
 		"local function isGranted()\n  choice = mine and tostring(SLOT_EXACT) or choice\n",
@@ -112,7 +115,7 @@ var lockMutants = []mutant{
 		"l.claim.ReleaseAsync(l.remainingMinHold())", "l.claim.ReleaseAsync(0)",
 		test(redlock, "TestMinHold_AppliesHoweverLeaseEnds")},
 	{"lease: an acquire aborted by Close keeps its minimum hold", redlock + "acquire.go",
-		"claim.ReleaseAsync(0)", "lease.endAndReleaseAsync(nil, ErrClosed)",
+		"claim.ReleaseAsync(0)", "claim.ReleaseAsync(c.spec.config.minHold)",
 		test(redlock, "TestMinHold_SkippedWhenCloseAbortsAcquire")},
 	{"lease: Verify ignores expiry", redlock + "release.go",
 		"l.checkHeld(op); err != nil || res.Won()", "error(nil); res.Won()",

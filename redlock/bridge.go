@@ -23,7 +23,7 @@ func (internals) New(nodes []node.Node, clock drift.Clock, opts ...ClientOption)
 	if len(nodes) == 0 {
 		return nil, invalidError("new", "", "no masters")
 	}
-	config.setGuard(len(nodes), false, 0)
+	config.setGuard(len(nodes), false)
 	return newClient(config, nodes, clock, false), nil
 }
 

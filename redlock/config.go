@@ -29,6 +29,7 @@ type clientConfig struct {
 	warnedUnguarded sync.Map                 // the reasons that warnUnguarded has logged
 	warnedLong      sync.Once                // for warnIfLong
 	maxTTL          time.Duration            // 0: the guard is off
+	failoverLag     time.Duration            // see node.RestartGuard.Lag; 0 without Sentinel
 	label           string
 	logger          *slog.Logger     // nil: slog.Default()
 	logs            *dispatch.Logger // the queue in front of logger; every log line goes through it
@@ -175,18 +176,17 @@ func (c *clientConfig) isGuarded(nodes int) bool {
 	return nodes >= minGuardedNodes
 }
 
-// setGuard creates the restart guard, which is inert if disabled. lag is how long a master that Sentinel has replaced
-// may still grant locks.
-func (c *clientConfig) setGuard(nodes int, slotted bool, lag time.Duration) {
+// setGuard creates the restart guard, which is inert if disabled.
+func (c *clientConfig) setGuard(nodes int, slotted bool) {
 	var maxTTL time.Duration
 	switch {
 	case !c.isGuarded(nodes):
 	case slotted:
 		c.logs.Log(slog.LevelWarn, guardOffMessage+redisnode.ErrSlots.Error())
 	default:
-		maxTTL = c.maxTTL + lag
+		maxTTL = c.maxTTL
 	}
-	c.guard = node.NewRestartGuard(c.prefix, maxTTL)
+	c.guard = node.NewRestartGuard(c.prefix, maxTTL, c.failoverLag)
 }
 
 // warnIfLong warns, once, if a lock lasts too long for the restart guard.

@@ -88,7 +88,7 @@ func (ls *lockSpec) resume(ctx context.Context, handle string) (lease *Lease, er
 	case res.Outage():
 		failure.causes = []error{ErrNoQuorum}
 	case res.Decision == quorum.Taken:
-		failure.causes = []error{ErrLeaseLost, maskedError{ErrHeld, ErrNotAcquired}} // a retry cannot help
+		failure.causes = []error{ErrLeaseLost, maskedError{ErrHeld, ErrNotAcquired}} // the handle is spent
 	default:
 		failure.causes, failure.reason = []error{ErrLeaseLost}, "the lock has expired, or the handle was used"
 	}

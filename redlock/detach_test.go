@@ -181,7 +181,6 @@ func TestResume_RemovesCopiesOfLongLock(t *testing.T) {
 	})
 }
 
-// Only a job that somebody else is running may be dropped.
 func TestResume_TellsHeldFromFree(t *testing.T) {
 	for _, n := range []int{1, 3, 5} {
 		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {

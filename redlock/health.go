@@ -53,7 +53,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	defer c.engine.EndOp()
 	guard := c.config.guard
 	if !guard.Enabled() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
-		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL)
+		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL, c.config.failoverLag)
 	}
 	var all []NodeHealth
 	for i, report := range c.engine.Probe(ctx, guard) {

@@ -178,11 +178,10 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 		}
 	}
 	slotted := slices.ContainsFunc(specs, nodeSpec.isSlotted)
-	var lag time.Duration
 	if slices.ContainsFunc(specs, nodeSpec.usesSentinel) {
-		lag = sentinelLag + redisnode.FailoverLag + config.timeout()
+		config.failoverLag = sentinelLag + redisnode.FailoverLag + config.timeout()
 	}
-	config.setGuard(len(specs), slotted, lag)
+	config.setGuard(len(specs), slotted)
 	config.servers = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
 	nodes := make([]node.Node, len(specs))
 	for i, s := range specs {

@@ -101,7 +101,7 @@ func TestRules_LateAcquireLeavesPermitBesideCopy(t *testing.T) {
 			Kind: node.Acquire, Primitive: node.Semaphore, Keys: []node.Keys{keys}, Permits: 2, Holder: "h", TTL: time.Hour,
 		}
 		first := n.Run(acquire)
-		guard := node.NewRestartGuard("", time.Minute)
+		guard := node.NewRestartGuard("", time.Minute, 0)
 		copied := n.Run(&node.Op{
 			Kind: node.CopyLong, Guard: guard, Expected: n.Run(&node.Op{Kind: node.Check, Guard: guard}).Restart.Record,
 			Page: &node.Page{Entries: []node.Entry{{Key: keys.Copies, Hold: "0 other", Remaining: time.Hour}}},

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,22 +26,22 @@ type RestartGuard struct {
 	// block. Set it before the first operation.
 	OnUnresolved func()
 
-	maxTTL               time.Duration
+	maxTTL, lag          time.Duration
 	oldPolicy, newPolicy string // see QuarantinePolicy
 	voted                atomic.Bool
 }
 
 // NewRestartGuard returns the guard for a key prefix. maxTTL is the length of a quarantine that the other masters
-// cannot resolve; 0 disables the guard.
-func NewRestartGuard(prefix string, maxTTL time.Duration) *RestartGuard {
+// cannot resolve; 0 disables the guard. For lag, see [RestartGuard.Lag].
+func NewRestartGuard(prefix string, maxTTL, lag time.Duration) *RestartGuard {
 	key := RecordKey(prefix)
 	g := &RestartGuard{
 		Record: key, Horizon: key + ":last", DetectedAt: key + ":asked",
-		Index: key + ":long", Released: key + ":released", Copying: key + ":copying", maxTTL: maxTTL,
+		Index: key + ":long", Released: key + ":released", Copying: key + ":copying", maxTTL: maxTTL, lag: lag,
 	}
 	if maxTTL > 0 {
-		ms := strconv.FormatInt(maxTTL.Milliseconds(), 10)
-		g.oldPolicy, g.newPolicy = "old "+ms, "new "+ms
+		times := fmt.Sprint((maxTTL + lag).Milliseconds(), lag.Milliseconds())
+		g.oldPolicy, g.newPolicy = "old "+times, "new "+times
 	}
 	return g
 }
@@ -50,6 +51,10 @@ func (g *RestartGuard) Enabled() bool { return g != nil && g.oldPolicy != "" }
 
 // IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
 func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
+
+// Lag returns how long a replaced master may keep granting locks. Its successor lacks those too, so its loss of data
+// counts as happening that long after its quarantine began.
+func (g *RestartGuard) Lag() time.Duration { return g.lag }
 
 // Connected handles the record that a new connection has found. Call it once the connection accepts calls.
 func (g *RestartGuard) Connected(record Record) {

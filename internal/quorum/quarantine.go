@@ -102,7 +102,7 @@ func (e *Engine) checkNodes(previous restartStates, check func(i int) *node.Op) 
 			res.Votes[i] = e.callNode(i, check(i))
 		}
 	}
-	return newRestartStates(res.Votes, e.clock.Since(start))
+	return newRestartStates(res.Votes, e.clock.Since(start), e.guard.Lag())
 }
 
 // prepareResolutions fills resolutions with what the next Check sends to each node, after copying the long locks to it.

@@ -15,10 +15,11 @@ const minQuarantine = 2 * time.Second
 type restartStates struct {
 	nodes []*node.RestartState // nil if the node did not reply
 	took  time.Duration        // to collect the replies
+	lag   time.Duration        // see node.RestartGuard.Lag
 }
 
-func newRestartStates(votes []node.Vote, took time.Duration) restartStates {
-	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took}
+func newRestartStates(votes []node.Vote, took, lag time.Duration) restartStates {
+	s := restartStates{nodes: make([]*node.RestartState, len(votes)), took: took, lag: lag}
 	for i := range votes {
 		s.nodes[i] = votes[i].Restart
 	}
@@ -32,14 +33,15 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 		return 0, true
 	}
 	n, state := len(s.nodes), s.nodes[i]
-	if state.Age < s.took+node.MaxRoundSpan { // the others may not have seen a round that was in flight
+	sinceLoss := state.Age - s.lag
+	if sinceLoss < s.took+node.MaxRoundSpan { // the others may not have seen a round that was in flight
 		return 0, false
 	}
 	// A quorum of other nodes intersects every quorum that included node i, even that of a client with one node more or
 	// less. With one or two nodes there is no such quorum, so the quarantine always waits out WithMaxTTL.
 	informed, left := s.informedNodes()
 	enough := informed >= Size(n)
-	_, maxTTL := state.Record.Quarantine()
+	_, maxTTL := state.Record.Quarantine() // which includes the lag
 	switch {
 	case enough && state.Behind <= node.MaxRoundSpan: // a clock that is behind expires locks early once it is corrected
 	case state.Age <= maxTTL:
@@ -47,11 +49,11 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 	case s.replies() < Size(n), s.replies() < n && !retried: // only a missing node may know of a long lock
 		return 0, false
 	case state.Behind > node.MaxRoundSpan: // the clocks disagree, so Age may be too large
-		left = max(left, s.remainingLifetime(state.Age))
+		left = max(left, s.remainingLifetime(sinceLoss))
 	default:
-		left = s.remainingLifetime(state.Age)
+		left = s.remainingLifetime(sinceLoss)
 	}
-	return max(left, minQuarantine-state.Age), true
+	return max(left, minQuarantine-sinceLoss), true
 }
 
 // allNew reports whether no node had ever voted when the Check began, and none has received a lock by repair or copy.

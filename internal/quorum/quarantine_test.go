@@ -39,7 +39,7 @@ func TestQuarantine_ResolvesDespiteCancel(t *testing.T) {
 				memnode.New("c", nodeTimeout), giveUp},
 		}
 		e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
-		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute), nodeTimeout)
+		e.SetRestartGuard(node.NewRestartGuard("lock", time.Minute, 0), nodeTimeout)
 		if _, res := e.Acquire(ctx, request(t, "a")); res.Decision != quorum.Interrupted {
 			t.Fatalf("new masters have voted: %+v", res)
 		}

@@ -16,7 +16,7 @@ import (
 // is alone or first in a batch, and compares the votes and all keys with those of the general script.
 func TestBatch_FastPathLeavesRulesToGeneralScript(t *testing.T) {
 	const ttl, counterTTL = 10 * time.Second, time.Hour
-	now, guard := time.UnixMilli(1_800_000_000_000), node.NewRestartGuard("lock", time.Minute)
+	now, guard := time.UnixMilli(1_800_000_000_000), node.NewRestartGuard("lock", time.Minute, 0)
 	after := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
 	counter := func(d time.Duration) string { return strconv.FormatInt(now.Add(d).UnixMicro(), 10) }
 	horizon := func(end, longest time.Duration) entry {

@@ -151,7 +151,7 @@ func TestQuarantine_CountsFromProcessStart(t *testing.T) {
 				return strings.Contains(s.DB.Info(t.Context(), "server").Val(), "uptime_in_seconds:3601")
 			})
 			tt.happened(s.DB)
-			guard := node.NewRestartGuard("x", time.Minute)
+			guard := node.NewRestartGuard("x", time.Minute, 0)
 			op := &node.Op{Kind: node.Check, Guard: guard, Floor: now.UnixMicro()}
 			since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine()
 			if restart := since.Before(start.Add(2 * time.Second)); restart != tt.restart || since.Before(start) || since.After(now) {
@@ -174,7 +174,7 @@ func TestQuarantine_EarlyFlushIsNotBackdated(t *testing.T) {
 	redistest.Eventually(t, "the server knows its age", func() bool {
 		return strings.Contains(s.DB.Info(t.Context(), "server").Val(), "uptime_in_seconds:2")
 	})
-	op := &node.Op{Kind: node.Check, Guard: node.NewRestartGuard("x", time.Minute), Floor: now.UnixMicro()}
+	op := &node.Op{Kind: node.Check, Guard: node.NewRestartGuard("x", time.Minute, 0), Floor: now.UnixMicro()}
 	if since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine(); since.Before(flushed) {
 		t.Errorf("the quarantine counts from %v before the flush", flushed.Sub(since))
 	}

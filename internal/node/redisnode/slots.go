@@ -85,7 +85,7 @@ func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *N
 		return err
 	}
 	n.slotMode.Store(int32(AllSlots))
-	if r.unguarded.CompareAndSwap(nil, node.NewRestartGuard(r.Prefix, 0)) {
+	if r.unguarded.CompareAndSwap(nil, node.NewRestartGuard(r.Prefix, 0, 0)) {
 		r.reportUnguarded(n, ErrSlots)
 	}
 	return nil

@@ -193,7 +193,7 @@ func Seeded(seed int) redlock.ClientOption {
 
 // bootstrap initializes the node's restart record, as the first client would.
 func bootstrap(n node.Node) {
-	guard := node.NewRestartGuard("lock", time.Minute)
+	guard := node.NewRestartGuard("lock", time.Minute, 0)
 	seen := nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard}).Restart.Record
 	nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard, Expected: seen})
 }

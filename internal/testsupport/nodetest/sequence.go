@@ -12,7 +12,7 @@ import (
 var channels = [...]string{"nodetest:1", "nodetest:2", "nodetest:nobody"}
 
 // guard is the restart guard of a client that has not yet seen a vote.
-var guard = node.NewRestartGuard("conformance", shortTTL)
+var guard = node.NewRestartGuard("conformance", shortTTL, 0)
 
 const (
 	numNames   = 3

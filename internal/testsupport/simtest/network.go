@@ -54,7 +54,7 @@ func newNetwork(p *Plan, history *History) *network {
 
 // deploy lifts the quarantine of a new master, as the first client would.
 func deploy(m *memnode.Master) {
-	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard("lock", time.Second)}
+	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard("lock", time.Second, 0)}
 	check.Expected = m.Run(&check).Restart.Record
 	m.Run(&check)
 }

@@ -8,7 +8,8 @@
 --
 -- The first script that finds the record missing, or written by another process, starts a quarantine. The master cannot
 -- know when its lost locks end, so the quarantine is unresolved, and never ends by itself. KIND is then 'new' if the
--- client that detected it had never had a vote, otherwise 'old'; LENGTH is that client's WithMaxTTL.
+-- client that detected it had never had a vote, otherwise 'old'; LENGTH is that client's WithMaxTTL plus LAG, the
+-- time for which a replaced master may keep granting locks.
 --
 -- A client resolves it by asking the other masters: see node/check.lua. KIND becomes 'told', and the quarantine ends
 -- LENGTH ms after SINCE.
@@ -21,7 +22,7 @@ local function newGuard(first, policy, clientMicros, micros)
     record = KEYS[first],
     horizon = KEYS[first + 1], -- see horizon.lua
     detectedAt = KEYS[first + 2], -- RECORD:asked
-    policy = policy, -- the 'KIND LENGTH' of a quarantine that this client starts; '': its restart guard is off
+    policy = policy, -- the 'KIND LENGTH LAG' of a quarantine that this client starts; '': its restart guard is off
     clientMicros = clientMicros, -- the client's clock
     micros = micros, -- this master's clock
   }

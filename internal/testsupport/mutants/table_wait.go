@@ -121,7 +121,7 @@ var waitMutants = []mutant{
 		" && !d.repeated[master]", "",
 		test(redlock, "TestLoad_DequeuesDoNotMultiply")},
 	{"load: waiters starve new callers", quorum + "admission.go",
-		"waiting = a.queued", "return a.total.enter(ctx)",
+		"waiting = a.queued", "return share, a.total.enter(ctx)",
 		test(redlock, "TestLoad_WaitersDoNotStarveNewCallers")},
 	{"load: one name exhausts the in-flight limit", quorum + "admission.go",
 		"!req.Fair && ", "",

@@ -18,7 +18,7 @@ type Semaphore struct{ spec lockSpec }
 //
 // All callers should pass the same number of permits. While they disagree, as during a deployment, there are never more
 // holders than the largest number. While the masters are healthy, each caller waits until there are fewer than its own,
-// and can hold up later callers. The number does not affect speed.
+// and can hold up later callers. The number hardly affects speed.
 //
 // To hold both a mutex and a permit, acquire the mutex first, so that the permit is not idle during the wait.
 func (c *Client) Semaphore(name string, permits int, opts ...Option) *Semaphore {

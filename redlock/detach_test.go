@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -213,13 +214,32 @@ func TestResume_ReplacesCopies(t *testing.T) {
 				locktest.WantErr(t, err, nil)
 				locktest.WantTry(t, cl.Client().Mutex("b"), redlock.ErrHeld)
 				time.Sleep(l.Validity() + time.Second)
-				if !crashes {
-					cl.RollingRestart(0, 1) // which would copy what is left in the indexes
-				}
+				cl.RollingRestart(0, 1) // which would copy what is left in the indexes
 				_, err = cl.Client().Group(names).Resume(t.Context(), handle)
 				locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrHeld)
 				locktest.WantTry(t, cl.Client().Group(names), nil)
 			})
+		})
+	}
+}
+
+// Each of three successors wins one master, so the handle is spent and nobody releases the detached lock.
+func TestResume_SplitVoteLeavesNothingToCopy(t *testing.T) {
+	for _, restarted := range [][]int{nil, {0, 1, 2}} { // so that the successors replace locks, or copies
+		locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			handle := mustDetach(t, locktest.Acquire(t, cl.Client().Mutex("a", longTTL)))
+			cl.RollingRestart(restarted...)
+			var successors sync.WaitGroup
+			for i := range 3 {
+				c := cl.Client()
+				for m, link := range c.Links {
+					link.Inject(locktest.Latency(sites(3, ms)(i, m)))
+				}
+				successors.Go(func() { wantResume(t, c.Mutex("a"), handle, redlock.ErrLeaseLost) })
+			}
+			successors.Wait()
+			cl.RollingRestart(0, 1)
+			locktest.WantTry(t, cl.Client().Mutex("a"), nil)
 		})
 	}
 }

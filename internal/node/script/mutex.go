@@ -23,9 +23,17 @@ var mutexScripts = map[node.Kind]*Script{
 		concat(lockKeys, fenceKeys, queueKeys, copyKeys), namesArg),
 }
 
-var resume = newScript("clock fence horizon copies quarantine token mutex/grant mutex/resume",
-	concat(grantKeys, func(op *node.Op, w *Writer) { w.add(op.Keys[0].Tombstone(op.Replaces)) }),
+var resume = newScript("clock fence horizon copies quarantine token long/index mutex/grant mutex/resume",
+	concat(grantKeys, detachedKeys),
 	concat(grantArgs, func(op *node.Op, w *Writer) { w.add(op.Replaces, op.TombstoneTTL.Milliseconds()) }))
+
+// detachedKeys appends the keys that mutex/resume.lua needs besides those of a grant.
+func detachedKeys(op *node.Op, w *Writer) {
+	w.add(op.Keys[0].Tombstone(op.Replaces))
+	if op.Guard.Enabled() {
+		w.add(op.Guard.Index)
+	}
+}
 
 // grantKeys appends the keys of mutex/grant.lua.
 var grantKeys = concat(guardKeys, tombstoneKey, fenceKeys, reservationKeys, lockKeys, queueKeys, copyKeys)

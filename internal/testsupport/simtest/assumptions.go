@@ -165,6 +165,22 @@ func (h *History) isStaleCopy(master int, v node.Vote) bool {
 	return missed || h.plan.Clients[a.client].OmitsLastNode
 }
 
+// mayBeRevived reports whether the lock that a has resumed may stem from a master that missed an earlier Resume and the
+// release after it, by way of copies: the assumption "Releases arrive". The caller holds mu.
+func (h *History) mayBeRevived(a *acquisition) bool {
+	detached, copied, replaced := a.resumes.from.lease.Holder(), false, map[int]bool{}
+	for _, e := range h.events {
+		if e.op != nil && e.op.Replaces == detached && e.op.Holder != a.lease.Holder() && e.vote.Verdict == node.Granted {
+			replaced[e.node] = true
+		}
+	}
+	for master := range h.plan.Nodes {
+		copied = copied || h.copies[placement{master, detached}]
+	}
+	_, missed := h.missedRelease.Load(detached)
+	return copied && 0 < len(replaced) && len(replaced) < h.plan.Nodes && (missed || !h.releasesPredecessor(a.resumes.to))
+}
+
 // missedForceRelease reports whether only ForceRelease, which is not retried, has ended the lease, and a fault kept it
 // from the master: the assumption "Releases arrive". The caller holds mu.
 func (h *History) missedForceRelease(a *acquisition, master int) bool {

@@ -110,7 +110,8 @@ func (c *caller) resume(h *handover, task *Task) {
 // mu.
 func (h *History) checkResumed(a *acquisition) {
 	from := a.resumes.from
-	if a.resumes.to != nil {
+	revived := h.mayBeRevived(a)
+	if a.resumes.to != nil && !revived {
 		h.violatef("I11: both %v and %v have resumed %v", a.resumes.to, a, a.lock)
 	}
 	a.resumes.to = a
@@ -120,7 +121,7 @@ func (h *History) checkResumed(a *acquisition) {
 	if !needed || h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
 		from.free = h.now()
 	}
-	if h.now() < a.resumes.until && !from.unprotected && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
+	if h.now() < a.resumes.until && !from.unprotected && !revived && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
 		return o != a && o.granted > from.granted && o.lock.excludes(a.lock)
 	}) {
 		h.violatef("I11: %v had another holder between %v and %v", a.lock, from, a)

@@ -2,6 +2,7 @@
 -- and replies like acquire.lua.
 
 local detached, detachedTombstone, tombstoneTTL = ARGV[8], KEYS[copies + names + 1], ARGV[9]
+local index = guard and KEYS[copies + names + 2] -- see long/index.lua
 
 for i = 1, names do
   local other, copied = redis.call('GET', KEYS[locks + i]), false
@@ -17,10 +18,15 @@ for i = 1, names do
   end
 end
 
--- Nothing may remain here that a second call could replace (I11), and a delayed repair must not restore it.
+-- Nothing may remain here that a second call could replace (I11) or a restarted master copy, even if this attempt
+-- fails, and a delayed repair must not restore it.
 redis.call('SET', detachedTombstone, '', 'PX', tombstoneTTL)
 for i = 1, names do
-  redis.call('ZREM', KEYS[copies + i], 'W ' .. detached)
+  local key, hold = KEYS[copies + i], 'W ' .. detached
+  redis.call('ZREM', key, hold)
+  if index then
+    redis.call('ZREM', index, indexEntry('grant', key, hold), indexEntry('copy', key, hold))
+  end
   if redis.call('GET', KEYS[locks + i]) ~= holder then -- a delayed call must not shorten the new holder's TTL
     redis.call('SET', KEYS[locks + i], holder, 'PX', ttl)
   end

@@ -171,12 +171,15 @@ func TestResume_LateMessageDoesNotShortenLock(t *testing.T) {
 	})
 }
 
-// The successor has a greater WithMaxTTL, so only the first client regards the lock as long.
+// The successor has a greater WithMaxTTL, so only the first client regards the lock as long. Only its release reaches
+// the master with the copy.
 func TestResume_RemovesCopiesOfLongLock(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		handle := mustDetach(t, locktest.Acquire(t, cl.Client().Mutex("a", longTTL)))
 		cl.RollingRestart(0)
-		locktest.Release(t, wantResume(t, cl.Client(redlock.WithMaxTTL(time.Hour)).Mutex("a"), handle, nil))
+		successor := cl.Client(redlock.WithMaxTTL(time.Hour))
+		successor.Links[0].Inject(locktest.Only(node.Acquire, locktest.Disconnect))
+		locktest.Release(t, wantResume(t, successor.Mutex("a"), handle, nil))
 		cl.RollingRestart(1, 2)
 		locktest.WantTry(t, cl.Client().Mutex("a"), nil)
 	})

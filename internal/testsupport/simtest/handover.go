@@ -121,7 +121,8 @@ func (h *History) checkResumed(a *acquisition) {
 	if !needed || h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
 		from.free = h.now()
 	}
-	if h.now() < a.resumes.until && !from.unprotected && !revived && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
+	protected := h.now() < a.resumes.until && !from.unprotected && !revived
+	if protected && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
 		return o != a && o.granted > from.granted && o.lock.excludes(a.lock)
 	}) {
 		h.violatef("I11: %v had another holder between %v and %v", a.lock, from, a)

@@ -17,6 +17,7 @@ import (
 	"github.com/redis/rueidis/rueidiscompat"
 	"github.com/redis/rueidis/rueidislock"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -91,7 +92,7 @@ func skipQuarantine(addr string) error {
 	ctx, admin := context.Background(), redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: time.Minute})
 	info, err := admin.InfoMap(ctx, "server").Result()
 	if err == nil {
-		err = admin.Set(ctx, "{lock}:redlock:node", info["Server"]["run_id"], 0).Err()
+		err = admin.Set(ctx, node.RecordKey("lock"), info["Server"]["run_id"], 0).Err()
 	}
 	return errors.Join(err, admin.Close())
 }

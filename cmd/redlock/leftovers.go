@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/redlock"
@@ -22,11 +21,10 @@ func (c *clientConfig) diagnoseLeftovers(ctx context.Context, client *redlock.Cl
 	for _, l := range locks {
 		for _, h := range l.Holders {
 			if len(all) < maxLeftovers && c.isLeftover(l.Nodes, h.ID) {
-				name := "'" + strings.ReplaceAll(escape(l.Name), "'", `'\''`) + "'"
 				all = append(all, finding{
 					problem:     fmt.Sprintf("the long lock %q is on only %d of %d masters", l.Name, h.Nodes, len(l.Nodes)),
 					consequence: "Masters that are restarted or added copy it, and it can then block the name until it expires.",
-					advice:      fmt.Sprintf("Clear it first: redlock release --holder %s -- %s", h.ID, name),
+					advice:      fmt.Sprintf("Clear it first: redlock release --holder %s -- %s", h.ID, shellQuote(escape(l.Name))),
 				})
 			}
 		}

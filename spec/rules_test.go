@@ -53,6 +53,39 @@ func TestRules_CopyDoesNotConfirm(t *testing.T) {
 	})
 }
 
+// REAL_LOCK: a slow extension needs the first master, which has only a copy until that extension repairs it.
+func TestRules_RepairedCopyDoesNotConfirm(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.SlowClient()
+		l := locktest.Acquire(t, c.Mutex("a", longTTL, redlock.WithAutoExtend(false)))
+		cl.RollingRestart(0)
+		c.Links[1].Inject(locktest.Only(node.Extend, locktest.Latency(2*node.MaxRoundSpan)))
+		c.Links[2].Inject(locktest.Disconnect)
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
+		if rounds := len(c.Links[1].Sent(node.Extend)); rounds <= 2 {
+			t.Errorf("%d rounds, want a second attempt after the first and its confirmation", rounds)
+		}
+	})
+}
+
+// ABSTAIN: a master that abstains from a downgrade still has the hold, so other masters must be able to copy it.
+func TestRules_AbstentionKeepsIndexEntry(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, n := cl.Client(), cl.Nodes[0]
+		rw := c.RWMutex("a", longTTL, redlock.WithAutoExtend(false))
+		l := locktest.Acquire(t, rw.Writer())
+		time.Sleep(time.Millisecond)
+		n.Stop()
+		n.Start()
+		locktest.WantErr(t, rw.Downgrade(t.Context(), l), nil)
+		time.Sleep(time.Millisecond)
+		list := &node.Op{Kind: node.ListLong, Guard: c.Sent(node.Acquire)[0].Op.Guard, Page: &node.Page{}}
+		if entries := n.Run(list).Restart.Page.Entries; len(entries) != 1 {
+			t.Errorf("the index has %+v, want the hold", entries)
+		}
+	})
+}
+
 // ABSTAIN: the extension needs the first master, which has only a copy, and has just reloaded it.
 func TestRules_ReloadedCopyAbstains(t *testing.T) {
 	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -212,8 +212,12 @@ func TestSentinel_ErrorsNameTheSetting(t *testing.T) {
 		_, _ = n.Close(), client.Close()
 	}
 
+	// Valkey 9 asks for the password even for unknown commands, so its Sentinel looks like a protected master.
+	anonymous := redis.NewClient(&redis.Options{Addr: sentinel.Addr})
+	defer func() { _ = anonymous.Close() }()
+	recognizable := !redis.IsAuthError(anonymous.Eval(t.Context(), "return", nil).Err())
 	v := nodetest.Ask(openNode(t, sentinel), op(node.Acquire, "x", "a"))
-	if !errors.Is(v.Err, errProtectedSentinel) || !v.Permanent {
+	if !redis.IsAuthError(v.Err) || !v.Permanent || errors.Is(v.Err, errProtectedSentinel) != recognizable {
 		t.Errorf("the Sentinel as a master: %+v", v)
 	}
 }

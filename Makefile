@@ -82,7 +82,7 @@ soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in eve
 	go test $(RACE) -v -timeout 0 -parallel 1 -run 'RandomFaults_RealMasters' ./redlock
 	go test -count 20 -run 'Watchdog_KillsBeforeExpiry' ./cmd/redlock
 	cd integration
-	REDLOCK_ROUNDS=500 go test -count 1 -v -timeout 0 -parallel 4 -run '/a_master_restarts' ./versus | grep -v '#'
+	REDLOCK_ROUNDS=500 go test -count 1 -v -timeout 0 -parallel 4 -run 'SideBySide/a_master_restarts' ./versus | grep -v '#'
 	REDLOCK_FAULTS=$(CURDIR)/docs/faults.md go test -count 1 -parallel 12 ./faults
 
 # Each of the five primitives gets a fifth of the schedules.

@@ -6,7 +6,7 @@ SHELL := bash
 MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
 
 # Released commits whose API and stored data this version must stay compatible with.
-RELEASES := 2dd23e6 55f0acc e186da0
+RELEASES := 2dd23e6 55f0acc e186da0 c7fa067
 
 # In the nested modules, only code written since this commit is linted.
 LINT_BASE := 55f0acc

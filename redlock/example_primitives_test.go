@@ -102,6 +102,27 @@ func ExampleOption() {
 	// Prints: <nil>
 }
 
+// Tell a refused caller which user is editing a document.
+func ExampleWithLockLabel() {
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+	ctx := context.Background()
+
+	if _, err := client.Mutex("doc:1", redlock.WithLockLabel("user 17")).Acquire(ctx); err != nil {
+		panic(err)
+	}
+	doc := client.Mutex("doc:1", redlock.WithLockLabel("user 42"))
+	if _, err := doc.TryAcquire(ctx); errors.Is(err, redlock.ErrHeld) { // its text has the label too
+		if status, err := doc.Inspect(ctx); err == nil && len(status.Holders) > 0 {
+			fmt.Println("being edited by", status.Holders[0].Label)
+		}
+	}
+	// Prints: being edited by user 17
+}
+
 func ExampleWrapKey() {
 	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
 	if err != nil {

@@ -128,6 +128,7 @@ func TestOptions_InvalidForClient(t *testing.T) {
 		{"drift factor 0.5", []redlock.ClientOption{redlock.WithDriftFactor(0.5)}, []string{"0.5"}},
 		{"NaN drift factor", []redlock.ClientOption{redlock.WithDriftFactor(math.NaN())}, []string{"NaN"}},
 		{"label too long", []redlock.ClientOption{redlock.WithLabel(strings.Repeat("x", 101))}, []string{"101", "100"}},
+		{"multiline lock label", []redlock.ClientOption{redlock.WithLockLabel("a\nb")}, []string{`WithLockLabel("a\nb")`}},
 		{"multiline label", []redlock.ClientOption{redlock.WithLabel("a\nb")}, []string{`"a\nb"`}},
 		{"negative node timeout", []redlock.ClientOption{redlock.WithNodeTimeout(-1)}, []string{"-1ns"}},
 		{"bare number as node timeout", []redlock.ClientOption{redlock.WithNodeTimeout(30)}, []string{"30ns"}},

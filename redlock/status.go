@@ -41,7 +41,7 @@ const (
 // Holder describes an owner of the lock on at least one master.
 type Holder struct {
 	ID       string        // for ForceRelease; it differs from Lease.Holder, which is secret
-	Label    string        // from WithLabel; "" if there is none, as with other libraries
+	Label    string        // from WithLockLabel or WithLabel; "" if there is none, as with other libraries
 	Names    []string      // the names it holds, possibly only part of a group
 	Writes   bool          // it is the writer of a read-write lock
 	Released bool          // it has released the lock, which stays taken for the rest of WithMinHold

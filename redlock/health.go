@@ -38,8 +38,8 @@ func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Ro
 // few node timeouts. The error is nil if a majority votes, so that locks are available. Otherwise it matches
 // [ErrClosed], the context's error, or [ErrNoQuorum], which comes with the results and names each master's problem.
 //
-// If [WithRestartGuard] is off but [WithMaxTTL] is set, [NodeHealth.Silent] shows the quarantine that clients with the
-// guard would observe.
+// With WithRestartGuard(false) and [WithMaxTTL], the results show the quarantines that clients with the guard would
+// observe. The error ignores them, because this client's locks do.
 func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
 	switch {
@@ -52,22 +52,24 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	}
 	defer c.engine.EndOp()
 	guard := c.config.guard
-	if !guard.Enabled() && !c.slotted { // then show how clients with the guard see the masters, if WithMaxTTL is known
+	if on := c.config.guarded; on != nil && !*on && !c.slotted {
 		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL, c.config.failoverLag)
 	}
 	var all []NodeHealth
+	var votes []NodeVote
 	for i, report := range c.engine.Probe(ctx, guard) {
-		all = append(all, healthOf(report))
-		all[i].describe(c.engine.Nodes()[i])
+		h := healthOf(report)
+		h.describe(c.engine.Nodes()[i])
+		all = append(all, h)
+		if !c.config.guard.Enabled() {
+			h.Silent = 0
+		}
+		votes = append(votes, h.vote())
 	}
-	if quorum.Majority(all, func(h NodeHealth) bool { return h.Votes() }) {
+	if quorum.Majority(votes, func(v NodeVote) bool { return v.Vote == VoteGranted }) {
 		return all, nil
 	}
-	err := &Error{Op: "health", causes: append(causesOf(ctx), ErrNoQuorum)}
-	for i := range all {
-		err.Votes = append(err.Votes, all[i].vote())
-	}
-	return all, err
+	return all, &Error{Op: "health", Votes: votes, causes: append(causesOf(ctx), ErrNoQuorum)}
 }
 
 // describe adds the name of n and the findings of its handshake.

@@ -77,6 +77,32 @@ func TestHealth_QuarantinedMastersDoNotCount(t *testing.T) {
 	})
 }
 
+// Quarantines do not apply to a client without the guard, whatever its WithMaxTTL.
+func TestHealth_AgreesWithLocksWithoutGuard(t *testing.T) {
+	for _, tt := range []struct {
+		masters    int
+		off        []redlock.ClientOption
+		wantSilent time.Duration
+	}{
+		{1, nil, 0},
+		{2, nil, 0},
+		{1, []redlock.ClientOption{redlock.WithRestartGuard(false)}, time.Minute},
+		{3, []redlock.ClientOption{redlock.WithRestartGuard(false)}, time.Minute},
+	} {
+		locktest.RunWithDefaultMaxTTL(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Options = append(locktest.MaxTTL(time.Minute), tt.off...)
+			c := cl.Client()
+			locktest.Wipe(cl.Nodes[:max(1, tt.masters-1)])
+			locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+			all, err := c.Health(t.Context())
+			locktest.WantErr(t, err, nil)
+			if all[0].Silent != tt.wantSilent {
+				t.Errorf("%d masters: Silent is %v, want %v", tt.masters, all[0].Silent, tt.wantSilent)
+			}
+		})
+	}
+}
+
 func TestHealth_UnusableClient(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()

@@ -110,7 +110,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	nodes, err := client.Health(ctx)
+	nodes, err := inspectMasters(ctx, client)
 	if nodes == nil {
 		return lockError(err, exitNotAcquired)
 	}

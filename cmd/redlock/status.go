@@ -153,7 +153,7 @@ func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
 
 // showNodes prints the health of each master.
 func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *redlock.Client) error {
-	all, err := client.Health(ctx)
+	all, err := inspectMasters(ctx, client)
 	err = lockError(err, exitNotAcquired)
 	if all == nil {
 		return err

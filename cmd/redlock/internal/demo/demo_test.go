@@ -3,6 +3,7 @@ package demo
 import (
 	"bytes"
 	"context"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -82,26 +85,29 @@ func TestVerdict_NamesFailure(t *testing.T) {
 	}
 }
 
-// execute runs the command in real time.
-func execute(ctx context.Context, args ...string) (output string, err error) {
-	var out bytes.Buffer
+func execute(ctx context.Context, out io.Writer, args ...string) error {
 	cmd := Command()
 	cmd.SetArgs(args)
-	cmd.SetOut(&out)
-	cmd.SetErr(&out)
-	err = cmd.ExecuteContext(ctx)
-	return out.String(), err
+	cmd.SetOut(out)
+	cmd.SetErr(out)
+	return cmd.ExecuteContext(ctx)
 }
+
+var someLeases = regexp.MustCompile(`[1-9]\d* leases,`)
 
 func TestDemo_SummarizesOnInterrupt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs in real time")
 	}
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	if output, err := execute(ctx, "--for", "10m"); err != nil || !nothingBroken.MatchString(output) {
-		t.Errorf("%v after\n%s", err, output)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var out redistest.Log
+	done := make(chan error, 1)
+	go func() { done <- execute(ctx, &out, "--for", "10m") }()
+	redistest.Eventually(t, "the demo reports a lease", func() bool { return someLeases.MatchString(out.String()) })
+	interrupt()
+	if err := <-done; err != nil || !nothingBroken.MatchString(out.String()) {
+		t.Errorf("%v after\n%s", err, out.String())
 	}
 }
 
@@ -111,7 +117,7 @@ func TestDemo_RejectsInvalidArguments(t *testing.T) {
 		"want quorum, drift or token": {"--break", "everything"},
 		`unknown command "surplus"`:   {"surplus"},
 	} {
-		if _, err := execute(t.Context(), args...); err == nil || !strings.Contains(err.Error(), want) {
+		if err := execute(t.Context(), io.Discard, args...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %s", args, err, want)
 		}
 	}

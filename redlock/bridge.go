@@ -41,6 +41,8 @@ func (internals) WithRand(r drift.Rand) ClientOption {
 
 func (internals) IsHeld(err error) bool { return isHeld(err) }
 
+func (internals) Age(l *Lease) time.Duration { return l.client.clock.Since(l.acquireStart) }
+
 // NewOver returns a client over internal nodes.
 //
 // Deprecated: Its parameters are internal. Use [New], or package fakelock in tests.

@@ -26,9 +26,7 @@ type exitStatus struct {
 
 // startChild starts the command with the standard streams of this process.
 func startChild(path string, argv, env []string) (*child, error) {
-	for _, sig := range discardedSignals {
-		signal.Notify(make(chan os.Signal, 1), sig) // never read
-	}
+	discardSignals(suspendSignals)
 	c := &child{exited: make(chan exitStatus, 1)}
 	if err := c.guardian.start(env); err != nil {
 		printError(os.Stderr, fmt.Errorf("warning: the command's processes would survive if redlock is killed: %w", err))
@@ -64,6 +62,14 @@ func notifyUnlessIgnored(c chan<- os.Signal, signals []os.Signal) {
 		if !signal.Ignored(sig) {
 			signal.Notify(c, sig)
 		}
+	}
+}
+
+// discardSignals makes signals have no effect on this process. It catches them, because the command would inherit
+// SIG_IGN.
+func discardSignals(signals []os.Signal) {
+	for _, sig := range signals {
+		signal.Notify(make(chan os.Signal, 1), sig) // never read
 	}
 }
 

@@ -13,7 +13,8 @@ var (
 	// terminationSignals are forwarded to the command.
 	terminationSignals = []os.Signal{os.Interrupt, syscall.SIGTERM}
 	userSignals        []os.Signal
-	discardedSignals   []os.Signal
+	suspendSignals     []os.Signal
+	outputSignals      []os.Signal
 )
 
 // raiseSignal does nothing: Windows processes do not exit by signal.

@@ -32,6 +32,11 @@ func newStopPolicy(ttl, killAfter, maxHold time.Duration) stopPolicy {
 // pollInterval is short enough that polling consumes at most half of the margin.
 func (p stopPolicy) pollInterval() time.Duration { return min(p.margin/2, 100*time.Millisecond) }
 
+// reachedMaxHold reports whether the command must stop in order to exit within the maximum hold.
+func (p stopPolicy) reachedMaxHold(held time.Duration) bool {
+	return p.termAfter > 0 && held >= p.termAfter
+}
+
 // action is a step in stopping the command.
 type action int
 
@@ -48,7 +53,7 @@ func (p stopPolicy) nextAction(validity, held, sinceTerm time.Duration) action {
 		return actionKill
 	case sinceTerm >= 0:
 		return actionNone
-	case validity <= p.margin+p.grace, p.termAfter > 0 && held >= p.termAfter:
+	case validity <= p.margin+p.grace, p.reachedMaxHold(held):
 		return actionTerminate
 	default:
 		return actionNone

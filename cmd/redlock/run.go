@@ -55,8 +55,11 @@ func newRunCommand() *cobra.Command {
 		Example:               runExample,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeRun,
-		Args:                  func(cmd *cobra.Command, args []string) error { return o.parseArgs(cmd, args) },
-		RunE:                  func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
+		Args: func(cmd *cobra.Command, args []string) error {
+			discardSignals(outputSignals) // before the first warning
+			return o.parseArgs(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
 	}
 	o.registerFlags(cmd)
 	f := cmd.Flags()
@@ -115,14 +118,13 @@ func (o *runOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	acquired := time.Now()
 	notifyUnlessIgnored(signals, userSignals) // only now, because they must not interrupt the wait
 	c, err := startChild(path, o.argv, o.childEnv(lease))
 	if err != nil {
 		printError(o.stderr, o.releaseNow(client, lease))
 		return commandError(o.argv, err)
 	}
-	w := watchdog{lease: lease, child: c, policy: newStopPolicy(o.TTL, o.killAfter, o.maxHold), acquired: acquired}
+	w := watchdog{lease: lease, child: c, policy: newStopPolicy(o.TTL, o.killAfter, o.maxHold)}
 	status := w.wait(filterBroadcasts(signals))
 	hadLeftovers := c.cleanUp() // before the release, so that no process overlaps with the next holder
 	if hadLeftovers && !w.signaled && w.cause == nil && status.signal == 0 {

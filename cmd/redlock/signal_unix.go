@@ -20,9 +20,12 @@ var (
 	// userSignals are forwarded to the command alone, as they would terminate children that do not handle them.
 	userSignals = []os.Signal{unix.SIGUSR1, unix.SIGUSR2}
 
-	// discardedSignals must not affect redlock while the command runs: SIGTSTP would suspend renewal but not the
-	// command, and SIGPIPE would skip the release. They are caught because the command would inherit SIG_IGN.
-	discardedSignals = []os.Signal{unix.SIGTSTP, unix.SIGPIPE}
+	// suspendSignals are discarded while the command runs, as they would suspend renewal but not the command.
+	suspendSignals = []os.Signal{unix.SIGTSTP}
+
+	// outputSignals are discarded throughout redlock run. Otherwise a message to a closed stderr would end the wait
+	// without running the command, or skip the release.
+	outputSignals = []os.Signal{unix.SIGPIPE}
 )
 
 // broadcastWindow is the time allowed for a signal sent to a whole service to reach all its processes.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
@@ -56,27 +57,47 @@ func TestSignals_StayIgnored(t *testing.T) {
 	r := start(t, nodes, "run", "job", "--", "sh", "-c", inner)
 	r.expect(129, 0, "")
 
-	r = start(t, nodes, "run", "outer", "--", "sh", "-c", `trap '' HUP; exec "$0" run --node "$1" job -- sh -c '`+inner+`'`,
+	r = start(t, nodes, "run", "outer", "--", "sh", "-c", `trap '' HUP; exec "$0" run --node "$1" --node-timeout 3s job -- sh -c '`+inner+`'`,
 		program(redlockName), nodes[0])
 	r.expect(4, 0, "")
 }
 
-// A closed stderr prevents neither the release nor the exit code.
+// A closed stderr changes nothing, whenever redlock writes to it.
 func TestSignals_SurvivesClosedPipe(t *testing.T) {
 	t.Parallel()
-	servers := redistest.Start(t, 3)
-	read, write, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
+	for _, tt := range []struct {
+		name    string
+		masters int
+		args    []string
+		code    int
+	}{
+		{"warning", 2, []string{"job", "--", "sh", "-c", "exit 3"}, 3},
+		{"waiting", 1, []string{"--wait", "2s", "held", "--", "true"}, exitNotAcquired},
+		{"holding", 1, []string{"--kill-after", "0", "job", "--", "sh", "-c", "sleep 60 & exit 3"}, 3},
+		{"released", 1, []string{"--max-hold", "200ms", "job", "--", "sleep", "60"}, exitLeaseLost},
+		{"not ignored in the command", 1, []string{"job", "--", "sh", "-c", "echo >&2; exit 3"}, 141},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, tt.masters)
+			servers[0].DB.Set(t.Context(), "lock:held", "holder", time.Hour)
+			read, write, err := os.Pipe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer write.Close()
+			_ = read.Close()
+			r := &cliProcess{t: t, cmd: redlockCommand(redistest.URLs(servers), append([]string{"run"}, tt.args...)...)}
+			r.cmd.Stderr = write
+			r.start()
+			if code := r.wait(); code != tt.code || !r.cmd.ProcessState.Exited() {
+				t.Errorf("%v, want exit status %d", r.cmd.ProcessState, tt.code)
+			}
+			if keys := servers[0].Keys("lock:job"); len(keys) > 0 {
+				t.Errorf("still locked: %q", keys)
+			}
+		})
 	}
-	r := &cliProcess{t: t, cmd: redlockCommand(redistest.URLs(servers), "run", "--ttl", "1s", "--max-hold", "200ms", "job", "--", "sleep", "20")}
-	r.cmd.Stderr = write
-	r.start()
-	_, _ = write.Close(), read.Close()
-	if code := r.wait(); code != exitLeaseLost {
-		t.Errorf("exit code %d", code)
-	}
-	awaitFree(t, servers, "job")
 }
 
 // USR1 and USR2 reach only the command: they would terminate children that do not handle them.

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -15,10 +16,9 @@ import (
 //
 // It polls [redlock.Lease.Validity] because renewal moves the deadline, and timers stop while the machine is suspended.
 type watchdog struct {
-	lease    *redlock.Lease
-	child    *child
-	policy   stopPolicy
-	acquired time.Time
+	lease  *redlock.Lease
+	child  *child
+	policy stopPolicy
 
 	signaled bool      // a termination signal was forwarded
 	termSent time.Time // when the watchdog sent SIGTERM; zero: not yet
@@ -89,7 +89,7 @@ func (w *watchdog) enforcePolicy() {
 	if !w.termSent.IsZero() {
 		sinceTerm = time.Since(w.termSent)
 	}
-	switch w.policy.nextAction(w.lease.Validity(), time.Since(w.acquired), sinceTerm) {
+	switch w.policy.nextAction(w.lease.Validity(), bridge.Redlock.Age(w.lease), sinceTerm) {
 	case actionTerminate:
 		w.child.signal(syscall.SIGTERM)
 		w.child.signalOtherGroups(syscall.SIGTERM)
@@ -106,11 +106,11 @@ func (w *watchdog) enforcePolicy() {
 func (w *watchdog) recordCause() {
 	switch {
 	case w.cause != nil:
+	case w.policy.reachedMaxHold(bridge.Redlock.Age(w.lease)): // first, because the limit also ends the lease
+		w.cause = fmt.Errorf("hold %q: the maximum hold was reached, so the command was ended", w.lease.Name())
 	case w.lease.Validity() == 0:
 		<-w.lease.Context().Done() // cancellation may lag slightly behind expiry
 		w.cause = context.Cause(w.lease.Context())
-	case w.policy.termAfter > 0 && time.Since(w.acquired) >= w.policy.termAfter:
-		w.cause = fmt.Errorf("hold %q: the maximum hold was reached, so the command was ended", w.lease.Name())
 	default:
 		w.cause = fmt.Errorf("hold %q: the lease was not extended in time, so the command was ended", w.lease.Name())
 	}

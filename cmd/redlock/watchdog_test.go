@@ -148,16 +148,34 @@ func TestWatchdog_ReportsExpiryAfterPause(t *testing.T) {
 	expectNoWrites(t, stamped)
 }
 
+// The message is the same whether the watchdog or the lease reaches the limit first.
 func TestWatchdog_EnforcesMaxHold(t *testing.T) {
 	t.Parallel()
-	servers := redistest.Start(t, 3)
-	begin := time.Now()
-	r := start(t, redistest.URLs(servers), "run", "--max-hold", "1s", "job", "--", "sleep", "20")
-	r.expect(exitLeaseLost, 1, "the maximum hold was reached")
-	if lasted := time.Since(begin); lasted < 300*time.Millisecond {
-		t.Errorf("it lasted %v", lasted)
+	for _, tt := range []struct {
+		name      string
+		latency   time.Duration
+		killAfter string
+		script    string
+	}{
+		{"in time", 0, "5s", ""},
+		{"slow acquisition", 100 * time.Millisecond, "10ms", ""},
+		{"paused beyond the limit", 0, "5s", "trap '' TERM; kill -STOP $PPID; sleep 1.1; kill -CONT $PPID; "},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 1)
+			proxy := redistest.NewSlowProxy(t, servers[0].Addr)
+			proxy.Set(tt.latency)
+			begin := time.Now()
+			r := start(t, []string{proxy.Addr}, "run", "--max-hold", "1s", "--kill-after", tt.killAfter, "job", "--",
+				"sh", "-c", tt.script+"exec sleep 60")
+			r.expectText(exitLeaseLost, `redlock: hold "job": the maximum hold was reached, so the command was ended`)
+			if lasted := time.Since(begin); lasted < 300*time.Millisecond {
+				t.Errorf("it lasted %v", lasted)
+			}
+			awaitFree(t, servers, "job")
+		})
 	}
-	awaitFree(t, servers, "job")
 }
 
 // afterExit is shell code that blocks a subshell until redlock has reaped the command.

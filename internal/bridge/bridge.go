@@ -3,6 +3,7 @@ package bridge
 
 import (
 	"context"
+	"time"
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
@@ -26,4 +27,6 @@ type Internals interface {
 	WithRand(r drift.Rand) redlock.ClientOption
 	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.
 	IsHeld(err error) bool
+	// Age returns the time that counts against [redlock.WithMaxHold]. It includes the attempt that acquired l.
+	Age(l *redlock.Lease) time.Duration
 }

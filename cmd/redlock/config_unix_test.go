@@ -93,7 +93,7 @@ func TestRestartGuard_SetByFlagOrVariable(t *testing.T) {
 		s.DB.FlushAll(t.Context())
 	}
 	t.Setenv("REDLOCK_RESTART_GUARD", "false")
-	expectOutput(t, exitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "0", "job", "--", "true")
+	expectOutput(t, exitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "10ms", "job", "--", "true")
 	expectOutput(t, exitFailures, "too few masters vote", "doctor", "--restart-guard", "auto")
 	expectOutput(t, 0, "", "run", "--wait", "0", "job", "--", "true")
 	expectOutput(t, exitWarnings, "append-only", "doctor")

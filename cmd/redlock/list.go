@@ -52,6 +52,7 @@ func newListCommand() *cobra.Command {
 			return o.load()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.logger = o.newWarningLogger(cmd.ErrOrStderr(), true)
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
 // The test binary doubles as these programs, depending on the name it is invoked by.
@@ -203,7 +205,7 @@ func splitArgs(args string) []string {
 }
 
 func runInProcess(args ...string) (code int, stdout, stderr string) {
-	var out, err strings.Builder
+	var out, err redistest.Log
 	code = exitCode(execute(args, &out, &err))
 	return code, out.String(), err.String()
 }

@@ -66,7 +66,8 @@ func newRunCommand() *cobra.Command {
 	f.Var(durationflag.New(&o.TTL, 10*time.Second), "ttl", "time until the lock expires if redlock dies")
 	f.Var(durationflag.New(&o.MaxTTL, o.MaxTTL), "max-ttl",
 		"quarantine of a restarted master if the other masters cannot determine it")
-	f.Var(durationflag.New(&o.wait, 0), "wait", "timeout for acquiring the lock; 0 tries once (default: no limit)")
+	f.Var(durationflag.New(&o.wait, 0), "wait",
+		"timeout for acquiring the lock; 0 waits only for a quarantine, not for other holders (default: no limit)")
 	f.Var(durationflag.New(&o.maxHold, 0), "max-hold",
 		"stop the command before it has held the lock this long (default: no limit)")
 	f.Var(durationflag.New(&o.minHold, 0), "min-hold",
@@ -79,7 +80,8 @@ func newRunCommand() *cobra.Command {
 	f.BoolVar(&o.shared, "shared", false, "acquire a read-write lock for reading")
 	f.BoolVar(&o.writer, "writer", false, "acquire a read-write lock for writing")
 	f.BoolVar(&o.fair, "fair", false, "acquire the lock in FIFO order")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress contention messages and advice")
+	f.BoolVarP(&o.quiet, "quiet", "q", false,
+		"suppress contention messages, and warnings about settings that may be deliberate")
 	f.BoolVar(&o.keepEnv, "keep-env", false, "pass REDLOCK_NODES and REDLOCK_PASSWORD on to the command")
 	f.StringVar(&o.Label, "label", "", "holder name shown to other clients (default: host and PID)")
 	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if the lock is held elsewhere")
@@ -102,15 +104,13 @@ func (o *runOptions) run(ctx context.Context) error {
 	if err != nil {
 		return commandError(o.argv, err)
 	}
+	o.logger = o.newWarningLogger(o.stderr, o.quiet)
 	client, err := o.openLockClient()
 	if err != nil {
 		return err
 	}
-	// Close can only repeat an error that Release has reported.
+	// Close prints the pending warnings. Its error can only repeat one that Release has reported.
 	defer func() { _ = client.Close() }()
-	if !o.quiet {
-		o.printWarnings(o.stderr)
-	}
 
 	signals := make(chan os.Signal, 16)
 	notifyUnlessIgnored(signals, terminationSignals)
@@ -215,9 +215,12 @@ func (o *runOptions) acquireError(err error) error {
 func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*redlock.Lease, error) {
 	start := time.Now()
 	locker := o.locker(client)
+	if o.wait == 0 {
+		return o.tryAfterQuarantine(ctx, client, locker)
+	}
 	lease, err := locker.TryAcquire(ctx)
 	outage := errors.Is(err, redlock.ErrNoQuorum)
-	if o.wait == 0 || !outage && !errors.Is(err, redlock.ErrNotAcquired) {
+	if !outage && !errors.Is(err, redlock.ErrNotAcquired) {
 		return lease, err
 	}
 	if !outage && o.wouldDeadlock(ctx, locker) {

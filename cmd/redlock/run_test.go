@@ -210,9 +210,9 @@ func TestRun_AuthAdvice(t *testing.T) {
 func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 4))
-	const warning = "redlock: warning: of 4 masters 1 may fail, the same as of 3: use 3 or 5\n"
+	const warning = "redlock: warning: the number of masters is even"
 	start(t, nodes, "run", "job", "--", "sh", "-c", "exit 3").expect(3, 1, warning)
-	start(t, nodes[:2], "run", "job", "--", "true").expect(0, 1, "redlock: warning: of 2 masters 0 may fail, the same as of 1: use")
+	start(t, nodes[:2], "run", "job", "--", "true").expect(0, 1, warning)
 	start(t, nodes[:2], "run", "--quiet", "job", "--", "true").expect(0, 0, "")
 	start(t, nodes[:1], "run", "job", "--", "true").expect(0, 0, "")
 	others := redistest.URLs(redistest.Start(t, 3)) // the first set has recorded a size of four

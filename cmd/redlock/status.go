@@ -44,6 +44,7 @@ func newStatusCommand() *cobra.Command {
 		Args:                  func(*cobra.Command, []string) error { return o.load() },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.stderr = cmd.ErrOrStderr()
+			o.logger = o.newWarningLogger(o.stderr, true)
 			return o.run(cmd.Context(), cmd.OutOrStdout(), args)
 		},
 	}

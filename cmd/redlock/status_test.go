@@ -71,7 +71,7 @@ func TestStatus_ShowsQuarantine(t *testing.T) {
 	restart()
 	expectOutput(t, exitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
 	expectOutput(t, exitFailures, `too few masters vote`, "doctor")
-	expectOutput(t, exitNoQuorum, `does not vote for another`, "run", "--wait", "0", "job", "--", "true")
+	expectOutput(t, exitNoQuorum, `does not vote for another`, "run", "--wait", "10ms", "job", "--", "true")
 	expectOutput(t, exitFailures, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`,
 		"doctor", "--wait", "100ms")
 	restart()

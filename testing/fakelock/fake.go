@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -87,6 +88,9 @@ func New(tb testing.TB, opts ...Option) *Fake {
 	}
 	f.client = client
 	_, _ = client.Mutex(probeName).Inspect(context.Background()) // see recordInspected
+	for _, n := range f.nodes {
+		n.master.Establish(strings.TrimSuffix(*f.prefix, ":"))
+	}
 	tb.Cleanup(f.cleanup)
 	return f
 }

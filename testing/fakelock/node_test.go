@@ -182,3 +182,20 @@ func TestNode_StartUnblocksWaiter(t *testing.T) {
 		}
 	})
 }
+
+func TestNode_GuardedMastersVoteUntilWiped(t *testing.T) {
+	for nodes, prefix := range map[int]string{1: "lock", 2: "", 3: "{shop}:", 5: "a:b"} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := fakelock.New(t, fakelock.WithNodes(nodes),
+				fakelock.WithClientOptions(redlock.WithRestartGuard(true), redlock.WithKeyPrefix(prefix)))
+			for i := range (nodes - 1) / 2 { // which would keep new masters from voting
+				fake.Node(i).Stop()
+			}
+			release(t, tryAcquire(t, fake.Client().Mutex("x")))
+			fake.Node(nodes - 1).Wipe()
+			if _, err := fake.Client().Mutex("x").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
+				t.Errorf("%d masters, after a wipe: %v", nodes, err)
+			}
+		})
+	}
+}

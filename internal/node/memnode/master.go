@@ -124,6 +124,13 @@ func (m *Master) Wipe() {
 	m.store.keys, m.store.dirty = map[string]entry{}, true
 }
 
+// Establish makes a new master vote for clients with this key prefix, as if its first quarantine had ended.
+func (m *Master) Establish(prefix string) {
+	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard(prefix, time.Second, 0)}
+	check.Expected = m.Run(&check).Restart.Record
+	m.Run(&check)
+}
+
 // Run executes op immediately on behalf of another client, bypassing delays and faults.
 func (m *Master) Run(op *node.Op) node.Vote {
 	m.mu.Lock()

@@ -165,7 +165,7 @@ func Run(t *testing.T, n int, f func(t *testing.T, cl *Cluster)) {
 			cl.Nodes = append(cl.Nodes, memnode.New(fmt.Sprintf("n%d", i+1), NodeTimeout))
 			nodetest.Serve(t, cl.Nodes[i])
 			t.Cleanup(cl.Nodes[i].Thaw)
-			bootstrap(cl.Nodes[i])
+			cl.Nodes[i].Establish("lock")
 		}
 		f(t, cl)
 	})
@@ -189,13 +189,6 @@ func Seeded(seed int) redlock.ClientOption {
 		defer mu.Unlock()
 		return rnd.Int64N(n)
 	})
-}
-
-// bootstrap initializes the node's restart record, as the first client would.
-func bootstrap(n node.Node) {
-	guard := node.NewRestartGuard("lock", time.Minute, 0)
-	seen := nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard}).Restart.Record
-	nodetest.Ask(n, &node.Op{Kind: node.Check, Guard: guard, Expected: seen})
 }
 
 // A Client is a [redlock.Client] with one [Link] per master.

@@ -39,7 +39,7 @@ func newNetwork(p *Plan, history *History) *network {
 			m.ClockStep(p.Offsets[i])
 		}
 		if p.Deployed {
-			deploy(m)
+			m.Establish("lock")
 		}
 		n.masters = append(n.masters, m)
 	}
@@ -50,13 +50,6 @@ func newNetwork(p *Plan, history *History) *network {
 		}
 	}
 	return n
-}
-
-// deploy lifts the quarantine of a new master, as the first client would.
-func deploy(m *memnode.Master) {
-	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard("lock", time.Second, 0)}
-	check.Expected = m.Run(&check).Restart.Record
-	m.Run(&check)
 }
 
 // deliverVote completes a call and records whether a release missed its master.

@@ -160,8 +160,18 @@ func (e *Error) detail() string {
 			fmt.Fprintf(&b, ", %s", v.Reason)
 		}
 	}
-	return b.String() + end
+	b.WriteString(end)
+	if slices.Contains(e.causes, ErrNoQuorum) && slices.ContainsFunc(e.Votes, NodeVote.isQuarantined) {
+		b.WriteString(quarantineAdvice)
+	}
+	return b.String()
 }
+
+// quarantineAdvice follows the votes if a quarantine has contributed to an outage.
+const quarantineAdvice = "; the restart guard quarantines such a master for about WithMaxTTL, " +
+	"and `redlock doctor --wait DURATION`, with the same settings, waits until it votes"
+
+func (v NodeVote) isQuarantined() bool { return errors.Is(v.Err, node.ErrQuarantined) }
 
 // Unwrap returns the causes of e, followed by the errors of individual masters.
 func (e *Error) Unwrap() []error {

@@ -187,7 +187,11 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 	for i, s := range specs {
 		nodes[i] = s.open(i, &config.servers, config.timeout())
 	}
-	return newClient(config, nodes, drift.System{}, slotted), nil
+	c := newClient(config, nodes, drift.System{}, slotted)
+	if config.guard.Enabled() && len(nodes) < minGuardedNodes { // with more, one quarantine stops no caller
+		c.engine.WatchForLoss()
+	}
+	return c, nil
 }
 
 func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {

@@ -49,6 +49,9 @@ func NewRestartGuard(prefix string, maxTTL, lag time.Duration) *RestartGuard {
 // Enabled reports whether the guard is on.
 func (g *RestartGuard) Enabled() bool { return g != nil && g.oldPolicy != "" }
 
+// MaxTTL returns the length of a quarantine that the other masters cannot resolve, excluding [RestartGuard.Lag].
+func (g *RestartGuard) MaxTTL() time.Duration { return g.maxTTL }
+
 // IsLong reports whether a lock that lasts for d can outlast a quarantine, so that masters must track it by name.
 func (g *RestartGuard) IsLong(d time.Duration) bool { return g.Enabled() && d > g.maxTTL }
 

@@ -55,12 +55,8 @@ func (e *Engine) Probe(ctx context.Context, guard *node.RestartGuard) []Report {
 // now.
 func (e *Engine) endDueQuarantines(ctx context.Context, probed []node.Vote) {
 	for _, v := range probed {
-		switch {
-		case v.Server == nil:
-		case v.Server.Record.Votes():
-			e.guard.ObserveVote(v) // so that a later loss of all data is not mistaken for a first deployment
-		case v.Server.Record.Unresolved():
-			e.resolveQuarantine()
+		if v.Server != nil {
+			e.observeRecord(v, v.Server.Record)
 		}
 	}
 	switch {

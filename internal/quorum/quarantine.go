@@ -22,6 +22,16 @@ func (e *Engine) SetRestartGuard(g *node.RestartGuard, timeout time.Duration) {
 	g.OnUnresolved = func() { e.resolveQuarantine() }
 }
 
+// observeRecord handles the record that a node has reported in v.
+func (e *Engine) observeRecord(v node.Vote, record node.Record) {
+	switch {
+	case record.Votes():
+		e.guard.ObserveVote(v) // so that a later loss of all data is not mistaken for a first deployment
+	case record.Unresolved():
+		e.resolveQuarantine()
+	}
+}
+
 // awaitQuarantine calls resolveQuarantine and waits up to timeout for it.
 func (e *Engine) awaitQuarantine(ctx context.Context, timeout time.Duration) {
 	select {

@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"context"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,4 +49,56 @@ func TestQuarantine_ResolvesDespiteCancel(t *testing.T) {
 			t.Errorf("the next caller: %+v", res.Votes)
 		}
 	})
+}
+
+// watchingEngine returns an engine that watches n established masters, and fails the test if it reports a failure.
+func watchingEngine(t *testing.T, n int, maxTTL time.Duration) (*quorum.Engine, []*memnode.Node) {
+	t.Helper()
+	masters, nodes := make([]*memnode.Node, n), make([]node.Node, n)
+	for i := range n {
+		masters[i] = memnode.New(strconv.Itoa(i), nodeTimeout)
+		masters[i].Establish("lock")
+		nodes[i] = masters[i]
+	}
+	e := quorum.New(nodes, drift.Plain{}, rand.Int64N, 0.01)
+	e.SetRestartGuard(node.NewRestartGuard("lock", maxTTL, 0), nodeTimeout)
+	e.OnReply(func(i int, _ node.Kind, v node.Vote) {
+		if v.Delivery != node.Replied {
+			t.Errorf("node %d is reported as failing: %v", i, v.Err)
+		}
+	})
+	e.Start()
+	e.WatchForLoss()
+	t.Cleanup(func() {
+		e.Drain(context.Background())
+		_ = e.Stop()
+	})
+	return e, masters
+}
+
+// The engine has no caller until its masters have been down, and then lost their data. Although it has had no vote, it
+// must not take two empty masters for a first deployment.
+func TestWatchForLoss_QuarantineRunsWithoutCallers(t *testing.T) {
+	for _, maxTTL := range []time.Duration{4 * time.Second, time.Minute} {
+		for _, n := range []int{1, 2} {
+			for idle, wins := range map[time.Duration]bool{maxTTL: false, 2 * maxTTL: true} {
+				synctest.Test(t, func(t *testing.T) {
+					e, masters := watchingEngine(t, n, maxTTL)
+					time.Sleep(maxTTL + time.Millisecond)
+					for _, m := range masters {
+						m.Stop()
+					}
+					time.Sleep(maxTTL)
+					for _, m := range masters {
+						m.Start()
+						m.Wipe()
+					}
+					time.Sleep(idle)
+					if _, res := e.Acquire(t.Context(), request(t, "a")); res.Won() != wins {
+						t.Errorf("%d masters, MaxTTL %v, %v after the loss: %+v", n, maxTTL, idle, res.Votes)
+					}
+				})
+			}
+		}
+	}
 }

@@ -82,7 +82,7 @@ func TestList_SentinelAndWrappedClient(t *testing.T) {
 func TestList_NeedsScanPermission(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, 1)[0]
-	s.ACL(t, "locker on >p ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +@all -scan -keys -type -ping")
+	s.ACL(t, "locker on >p ~lock:* ~{*}:redlock:* resetchannels &lock:redlock:calls:* +@all -scan -keys -type -ping")
 	c := locktest.OpenURLs(t, []string{"redis://locker:p@" + s.Addr})
 	all := holdAllKinds(t, c)
 	if _, err := c.List(t.Context(), ""); err == nil || !strings.Contains(err.Error(), "+scan") {

@@ -22,20 +22,6 @@ const (
 	minMajorVersion = 6
 )
 
-// minimalACL grants the permissions listed in docs/operations.md. A test checks that they suffice.
-const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* &lock:redlock:calls:* " +
-	"+eval +evalsha +info +ping +select +publish +subscribe +unsubscribe +time +get +mget +set +del +exists " +
-	"+pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
-	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
-
-// aclForPrefix returns minimalACL adapted to a key prefix.
-func aclForPrefix(prefix string) string {
-	if prefix != "" {
-		prefix += ":"
-	}
-	return strings.NewReplacer("~lock:", "~"+prefix, "&lock:", "&"+prefix).Replace(minimalACL)
-}
-
 // finding is a problem that affects the exit code of doctor.
 type finding struct {
 	isFailure   bool // otherwise it is a warning
@@ -79,8 +65,10 @@ var nodeChecks = []struct {
 		isFailure:   true,
 		problem:     "does not give this user all rights that locks need",
 		consequence: "Without these ACL permissions, lock operations fail or waiters wake up late.",
-		advice:      "Grant them with: " + minimalACL,
-	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "NOPERM", "no permissions") }},
+		advice:      aclPlaceholder,
+	}, func(h redlock.NodeHealth) bool {
+		return errorContains(h.Err, "NOPERM", "no permissions", "ACL failure", "The user executing the script")
+	}},
 	{finding{
 		isFailure:   true,
 		problem:     "gives no usable answer",

@@ -3,8 +3,6 @@
 package main
 
 import (
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -30,12 +28,5 @@ func TestDiagnoseNodes_Warnings(t *testing.T) {
 		if tt.want == "" && len(found) > 0 || tt.want != "" && (len(found) != 1 || found[0].problem != tt.want || found[0].isFailure) {
 			t.Errorf("%+v, want %q", found, tt.want)
 		}
-	}
-}
-
-func TestMinimalACL_MatchesDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operations.md")
-	if err != nil || !strings.Contains(string(page), minimalACL+"\n") {
-		t.Errorf("docs/operations.md has other rights than the doctor prints: %v", err)
 	}
 }

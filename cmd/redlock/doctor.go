@@ -40,6 +40,9 @@ const (
 // votePollInterval is the time between health checks of doctor --wait.
 const votePollInterval = 500 * time.Millisecond
 
+// probePrefix begins the names of doctor's temporary locks.
+const probePrefix = "redlock-doctor-"
+
 // doctorOptions are the flags of redlock doctor.
 type doctorOptions struct {
 	clientConfig
@@ -131,7 +134,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		if f.isFailure {
 			severity, worst = "FAILURE", exitFailures
 		}
-		advice := strings.ReplaceAll(f.advice, minimalACL, escape(aclForPrefix(c.Prefix)))
+		advice := strings.ReplaceAll(f.advice, aclPlaceholder, aclAdvice(c.Prefix))
 		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
 	}
 	c.printNotes(out, nodes)
@@ -150,7 +153,7 @@ func (c *clientConfig) probePermissions(ctx context.Context, client *redlock.Cli
 			nodes[i].Err = err
 		}
 	}
-	name := "redlock-doctor-" + uuid.NewString()
+	name := probePrefix + uuid.NewString()
 	for _, l := range []redlock.Locker{client.Mutex(name), client.Semaphore(name, 1), client.RWMutex(name).Writer()} {
 		lease, err := l.TryAcquire(ctx)
 		if err == nil {

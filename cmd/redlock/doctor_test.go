@@ -41,7 +41,7 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 		return strings.Contains(watched.DB.Info(t.Context(), "replication").Val(), "state=online")
 	})
 	users := map[string]string{
-		"missing rights":   "poor on >p ~lock:* ~{*}:redlock:* &lock:redlock:calls:* +eval +evalsha +info +ping +select +time +get +mget",
+		"missing rights":   "poor on >p ~lock:* ~{*}:redlock:* resetchannels &lock:redlock:calls:* +eval +evalsha +info +ping +select +time +get +mget",
 		"missing channels": "deaf on >p allkeys allcommands resetchannels",
 		"no INFO":          "blind on >p allkeys allchannels allcommands -info",
 	}
@@ -104,7 +104,7 @@ func TestDoctor_ACLUsesKeyPrefix(t *testing.T) {
 	limited := redistest.Start(t, 1)[0]
 	limited.ACL(t, "poor on >p ~jobs:* +eval +evalsha +info +ping +select +time")
 	_, output, _ := runInProcess("doctor", "--key-prefix", "jobs", "--node", "redis://poor:p@"+limited.Addr)
-	if !strings.Contains(output, " ~jobs:* ~{*}:redlock:* &jobs:redlock:calls:* ") {
+	if !strings.Contains(output, " ~jobs:* ~{*}:redlock:* resetchannels &jobs:redlock:calls:* ") {
 		t.Error(output)
 	}
 }

@@ -62,11 +62,10 @@ func (n *Node) addRemedy(err error) error {
 		return fmt.Errorf("%w: check the master's password: it goes in password= or REDLOCK_PASSWORD, or in "+
 			"FailoverOptions.Password; one before the host is for the Sentinels", err)
 	case replyContains(err, "NOPERM") && replyContains(err, " key"):
-		locks := "*"
-		if n.registry.Prefix != "" {
-			locks = n.registry.Prefix + ":*"
+		if n.registry.Prefix == "" { // the locks have no common pattern but ~*, which would open every key
+			return fmt.Errorf("%w: grant the key pattern ~{*}:redlock:*, and one that matches your lock names", err)
 		}
-		return fmt.Errorf("%w: grant the key patterns ~%s ~{*}:redlock:*", err, locks)
+		return fmt.Errorf("%w: grant the key patterns ~%s:* ~{*}:redlock:*", err, ACLPattern(n.registry.Prefix))
 	case n.SlotMode() == SomeSlots && (isCrossSlot(err) || replyContains(err, "MOVED ")):
 		return fmt.Errorf("%w: %w", err, ErrShard)
 	case isCrossSlot(err) && n.SlotMode() == AllSlots:
@@ -75,6 +74,18 @@ func (n *Node) addRemedy(err error) error {
 		return fmt.Errorf("%w: use WithRestartGuard(false), and give the names of a group a common hash tag", err)
 	}
 	return err
+}
+
+// ACLPattern returns a pattern for ACL rules that matches text. Characters that are special in a pattern or in redis-cli
+// become wildcards for one byte, because a rule cannot contain white space, even if it is escaped.
+func ACLPattern(text string) string {
+	pattern := []byte(text)
+	for i, b := range pattern {
+		if b <= ' ' || strings.IndexByte(`*[\'"`, b) >= 0 {
+			pattern[i] = '?'
+		}
+	}
+	return string(pattern)
 }
 
 // configError reports that a server is unusable until an address or a setting changes.

@@ -17,17 +17,17 @@ var version = sync.OnceValue(func() string {
 // the --enable options before 7.0.
 func supportedArgs(args []string) []string {
 	return slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
-		return strings.Contains(version(), " v=6.0.") && (arg == "allchannels" || strings.HasPrefix(arg, "&")) ||
+		return strings.Contains(version(), " v=6.0.") && (arg == "allchannels" || arg == "resetchannels" || strings.HasPrefix(arg, "&")) ||
 			strings.Contains(version(), " v=6.") && strings.HasPrefix(arg, "--enable-")
 	})
 }
 
-// ACL runs ACL SETUSER with a rule, such as "name on >password ~* &* +@all". If the rule forbids channels and the
-// server cannot do so, it skips the test.
+// ACL runs ACL SETUSER with a rule, such as "name on >password ~* &* +@all". If the rule forbids all channels and
+// the server cannot do so, it skips the test.
 func (s *Server) ACL(tb testing.TB, rule string) {
 	tb.Helper()
 	words := strings.Fields(rule)
-	if slices.Contains(words, "resetchannels") && strings.Contains(version(), " v=6.0.") {
+	if slices.Contains(words, "resetchannels") && !strings.Contains(rule, " &") && strings.Contains(version(), " v=6.0.") {
 		tb.Skip("Redis 6.0 has no channel permissions")
 	}
 	args := []any{"ACL", "SETUSER"}

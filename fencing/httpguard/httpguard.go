@@ -10,8 +10,10 @@ package httpguard
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
+	"sync"
 
 	"github.com/redquorum/locks/fencing"
 )
@@ -38,6 +40,8 @@ func Token(r *http.Request) (fencing.Token, error) {
 	return fencing.Token(n), nil
 }
 
+const emptyNameMessage = "httpguard: the name of the resource is empty, so all such resources share one token"
+
 // Middleware returns middleware that serves a request only if guard accepts its token. The check uses the request's
 // context and the name that name returns, typically that of the lock or of the resource being written. If name calls
 // [http.Request.PathValue], install the middleware inside the [http.ServeMux].
@@ -46,9 +50,11 @@ func Token(r *http.Request) (fencing.Token, error) {
 //
 //   - 400 Bad Request if the token is missing or malformed.
 //   - 412 Precondition Failed if the token is stale. Retrying cannot help.
-//   - 500 Internal Server Error if the name is empty, which would put all resources under one token.
+//   - 500 Internal Server Error instead of 412 if the name is empty, because the token may then have been compared
+//     with that of another resource. The first empty name is also logged to [slog.Default].
 //   - 503 Service Unavailable if the check failed. The cause is not disclosed; wrap the guard to log it.
 func Middleware(guard fencing.Guard, name func(*http.Request) string) func(http.Handler) http.Handler {
+	var warnOnce sync.Once
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			token, err := Token(r)
@@ -58,12 +64,13 @@ func Middleware(guard fencing.Guard, name func(*http.Request) string) func(http.
 			}
 			resource := name(r)
 			if resource == "" {
-				http.Error(w, "httpguard: the name of the resource is empty", http.StatusInternalServerError)
-				return
+				warnOnce.Do(func() { slog.WarnContext(r.Context(), emptyNameMessage) })
 			}
 			switch err := guard.Check(r.Context(), resource, token); {
 			case err == nil:
 				next.ServeHTTP(w, r)
+			case errors.Is(err, fencing.ErrStale) && resource == "":
+				http.Error(w, emptyNameMessage, http.StatusInternalServerError)
 			case errors.Is(err, fencing.ErrStale):
 				http.Error(w, "the fencing token is stale: a later holder of the lock was here", http.StatusPreconditionFailed)
 			default:

@@ -3,6 +3,7 @@ package httpguard_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -75,14 +76,26 @@ func TestMiddleware_HidesGuardFailure(t *testing.T) {
 	}
 }
 
-// Outside the ServeMux, PathValue is empty for every resource.
-func TestMiddleware_RejectsEmptyName(t *testing.T) {
+// An empty name may stand for the only resource. But outside the ServeMux, PathValue is empty for every resource.
+func TestMiddleware_WarnsOfEmptyName(t *testing.T) {
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	fenced := httpguard.Middleware(fencing.NewMemoryGuard(), func(r *http.Request) string { return r.PathValue("name") })
-	r, w := httptest.NewRequest(http.MethodPut, "/report", http.NoBody), httptest.NewRecorder()
-	httpguard.SetToken(r, 33)
-	fenced(http.NotFoundHandler()).ServeHTTP(w, r)
-	if w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "empty") {
+	serve := func(token fencing.Token) *httptest.ResponseRecorder {
+		r, w := httptest.NewRequest(http.MethodPut, "/report", http.NoBody), httptest.NewRecorder()
+		httpguard.SetToken(r, token)
+		fenced(http.NotFoundHandler()).ServeHTTP(w, r)
+		return w
+	}
+	if w := serve(34); w.Code != http.StatusNotFound {
+		t.Errorf("status %d, want that of the handler", w.Code)
+	}
+	if w := serve(33); w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "empty") {
 		t.Errorf("status %d, %q; want 500 and the cause", w.Code, w.Body)
+	}
+	if strings.Count(log.String(), "is empty") != 1 {
+		t.Errorf("logged %q, want one warning", log.String())
 	}
 }
 

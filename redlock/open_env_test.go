@@ -18,6 +18,7 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	t.Setenv("REDLOCK_MAX_TTL", "50s")
 	t.Setenv("REDLOCK_NODE_TIMEOUT", "3s")
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs\n")
+	t.Setenv("REDLOCK_DB", "3")
 	var log locktest.Log
 	c, err := redlock.OpenEnv(log.Option())
 	locktest.WantErr(t, err, nil)
@@ -36,6 +37,9 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	redistest.Eventually(t, "the long-lock warning is logged", func() bool {
 		return strings.Contains(log.String(), "lasts=51s maxTTL=50s")
 	})
+	if !strings.Contains(log.String(), `the variable \"REDLOCK_DB\" is unknown`) {
+		t.Errorf("the log does not name the unknown variable: %s", log.String())
+	}
 	locktest.Release(t, l)
 
 	own, err := redlock.OpenEnv(redlock.WithKeyPrefix(""), redlock.WithTTL(40*time.Second))

@@ -55,12 +55,19 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkNames rejects a mistyped key prefix or name. The other subcommands accept any, so that they can inspect and
-// release every lock of the library.
+// checkNames rejects a key prefix or name with a control character, and warns about one that looks mistyped. The other
+// subcommands accept any, so that they can inspect and release every lock of the library.
 func (o *runOptions) checkNames() error {
-	err := env.CheckArgument("--key-prefix", o.Prefix)
+	check := func(source, text string) error {
+		err := env.CheckArgument(source, text)
+		if warning := env.ArgumentWarning(source, text); warning != "" && err == nil && !o.quiet {
+			printWarning(o.stderr, "%s", warning)
+		}
+		return err
+	}
+	err := check("--key-prefix", o.Prefix)
 	for _, name := range o.names {
-		err = cmp.Or(err, env.CheckArgument("the name", name))
+		err = cmp.Or(err, check("the name", name))
 	}
 	return err
 }

@@ -19,7 +19,7 @@ func TestConfig_HidesPasswords(t *testing.T) {
 		"redis://user:sec ret%secret@host":      percentHint,
 		"redis://user:\x01secret@host":          percentHint,
 		"redis://user:12#secret@host":           percentHint,
-		"redis://host,redis://user:secret@host": percentHint,
+		"redis://host,redis://user:secret@host": "it is a list",
 	} {
 		code, stdout, stderr := runInProcess("run", "--node", "redis://127.0.0.1:1", "--node", url, "job", "--", "go")
 		if code != exitUsage || strings.Contains(stdout+stderr, "secret") ||
@@ -47,9 +47,13 @@ func TestConfig_RejectsCommaInPassword(t *testing.T) {
 }
 
 func TestConfig_RejectsListInNodeFlag(t *testing.T) {
-	code, _, stderr := runInProcess("run", "--node", "redis://a,redis://b", "job", "--", "go")
-	if code != exitUsage || !strings.Contains(stderr, `character ","`) {
-		t.Errorf("exit code %d, stderr %q", code, stderr)
+	for _, list := range []string{
+		"redis://a,redis://b", "a,b,c", "a:1,b:2", "a:1 b:2", "redis://:secret@a,redis://:secret@b", "redis://a/1,redis://b/1",
+	} {
+		code, _, stderr := runInProcess("run", "--node", list, "job", "--", "go")
+		if code != exitUsage || !strings.Contains(stderr, "it is a list") || strings.Contains(stderr, "secret") {
+			t.Errorf("%s: exit code %d, stderr %q", list, code, stderr)
+		}
 	}
 }
 
@@ -57,10 +61,8 @@ func TestConfig_RejectsMistypedArguments(t *testing.T) {
 	t.Setenv(nodesVariable, "redis://127.0.0.1:1")
 	const ok = "no-such-command" // run looks for the command once it has accepted its arguments
 	for args, want := range map[string]string{
-		"run job\r -- " + ok:                              `the name "job\r" contains an invisible character`,
-		"run a $(JOB) -- " + ok:                           "unexpanded variable",
-		"run –shared job -- " + ok:                        "dashes",
-		"run --key-prefix --shared job -- " + ok:          `--key-prefix "--shared"`,
+		"run job\r -- " + ok:                              `the name "job\r" contains a control character`,
+		"run --key-prefix a\tb job -- " + ok:              `--key-prefix "a\tb" contains a control character`,
 		"run --fair true job -- " + ok:                    "--fair takes no separate value",
 		"run job -q No -- " + ok:                          "write --quiet or --quiet=false",
 		"list --json true":                                "--json takes no separate value",

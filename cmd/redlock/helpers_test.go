@@ -55,6 +55,7 @@ func redlockCommand(nodes []string, args ...string) *exec.Cmd {
 	}
 	cmd := exec.Command(program(redlockName), args...)
 	cmd.Env = append(os.Environ(), nodesVariable+"="+strings.Join(nodes, ","), "GORACE=atexit_sleep_ms=20")
+	cmd.Env = append(cmd.Env, "REDLOCK_SOAK=") // redlock would warn about it
 	return cmd
 }
 

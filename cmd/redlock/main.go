@@ -27,7 +27,7 @@ func main() {
 // execute runs the command line. Any error is both printed to stderr and returned.
 func execute(args []string, stdout, stderr io.Writer) error {
 	root := newRootCommand()
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return rejectBoolValue(cmd, args) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return checkStrayWords(cmd, args) }
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -75,28 +75,6 @@ func flagError(cmd *cobra.Command, err error) error {
 		hint = "if it belongs to the command to run, write -- before the command; "
 	}
 	return usageError("%v (%ssee %s --help)", err, hint, cmd.CommandPath())
-}
-
-var boolPattern = regexp.MustCompile(`^(?i:true|false|yes|no|on|off)$`)
-
-// rejectBoolValue returns a usage error for a command line such as "--fair true job", in which true would be a name.
-func rejectBoolValue(cmd *cobra.Command, line []string) error {
-	flags := cmd.Flags()
-	if flags.ArgsLenAtDash() == 1 || cmd.Name() == "release" { // the only NAME is required, so it is no flag's value
-		return nil
-	}
-	for i := 0; i+1 < len(line) && line[i] != "--"; i++ {
-		flag := flags.Lookup(strings.TrimPrefix(line[i], "--"))
-		if len(line[i]) == 2 {
-			flag = flags.ShorthandLookup(line[i][1:])
-		}
-		isBool := strings.HasPrefix(line[i], "-") && flag != nil && flag.NoOptDefVal != ""
-		if isBool && boolPattern.MatchString(line[i+1]) {
-			return usageError("%s takes no separate value: write --%[2]s or --%[2]s=false; "+
-				"if %q is a name, put it before the flag", line[i], flag.Name, line[i+1])
-		}
-	}
-	return nil
 }
 
 // rejectUnknownCommand returns a usage error for an unknown subcommand, suggesting similar names.

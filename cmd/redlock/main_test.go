@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 		writeStamps(os.Args[1])
 	default:
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // under nohup(1), children would inherit SIG_IGN
+		_ = os.Unsetenv("REDLOCK_SEED")                        // redlock would warn about it; make stress sets it
 		os.Exit(withPrograms(m))
 	}
 }

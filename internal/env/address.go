@@ -41,6 +41,12 @@ func splitList(list string) (addresses []string, hasEmpty bool) {
 	return addresses, hasEmpty
 }
 
+// IsAddress reports whether text is a well-formed address of a master.
+func IsAddress(text string) bool {
+	_, err := parseAddress(text)
+	return err == nil
+}
+
 // parseAddress parses host:port or a URL. Its error quotes no part of address: if that is malformed, any part may
 // belong to the password.
 func parseAddress(address string) (Master, error) {

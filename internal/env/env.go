@@ -24,6 +24,7 @@ type Settings struct {
 	// Name returns the flag that overrides a variable, or else the variable itself. It is nil if there are no flags.
 	Name func(variable string) string
 
+	wasRead     bool // Read was called
 	urlsFromEnv bool // URLs was read from REDLOCK_NODES
 	hasEmptyURL bool // REDLOCK_NODES has an empty entry
 }
@@ -65,6 +66,7 @@ func (s *Settings) variables() []variable {
 // Read loads each setting that no flag overrides from the environment. It trims white space, because files and secrets
 // often end in a newline, and treats empty values as unset. It returns an error for a quoted or malformed value.
 func (s *Settings) Read() error {
+	s.wasRead = true
 	for _, v := range s.variables() {
 		text := strings.TrimSpace(os.Getenv(v.name))
 		switch {

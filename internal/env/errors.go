@@ -19,6 +19,8 @@ const validForms = "write each master as host:port, redis://[user:password@]host
 
 var (
 	errUserinfo = errors.New("percent-encode special characters in the user and password")
+	errList     = errors.New("it is a list: give each master its own URL, " +
+		"and name further Sentinels or cluster nodes with addr=host:port parameters")
 
 	ipv6Pattern  = regexp.MustCompile(`\[[[:xdigit:].]*:[[:xdigit:].]*:[[:xdigit:]:.]*(%[^\]]+)?\]`)
 	strayPattern = regexp.MustCompile(`[^\pL\pN\pM_.:/+-]`) // a character that no scheme, host, port or database has
@@ -37,6 +39,8 @@ func syntaxError(address string) error {
 	u, userErr := url.Parse("//" + rest[:at+1] + "host")
 	_, queryErr := url.ParseQuery(query)
 	switch stray := strayPattern.FindString(scheme + location); {
+	case stray == "," || isList(address):
+		return errList
 	case stray != "":
 		return fmt.Errorf("it contains the character %+q", stray)
 	case !hasScheme:
@@ -51,6 +55,12 @@ func syntaxError(address string) error {
 		return errors.New("percent-encode #, ; and % in the parameters")
 	}
 	return nil
+}
+
+// isList reports whether address consists of several well-formed addresses.
+func isList(address string) bool {
+	parts, _ := splitList(address)
+	return len(parts) > 1 && !slices.ContainsFunc(parts, func(part string) bool { return !IsAddress(part) })
 }
 
 // componentError finds the path or parameter for which parseURL rejects u, by trying one at a time.

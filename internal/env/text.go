@@ -17,9 +17,8 @@ type artifact struct {
 // and U+200D are part of ordinary words in some scripts.
 var argumentArtifacts = []artifact{
 	{"an invisible character", regexp.MustCompile(`\p{Cc}|[^\P{Cf}\x{200C}\x{200D}]|^\pZ|\pZ$`)},
-	{"an unexpanded variable", regexp.MustCompile(`\$[({]|^\$[A-Z_]|^%\w+%|\{\{.*\}\}`)},
+	{"an unexpanded variable", regexp.MustCompile(`\$[({]|^\$[A-Z_]|^%[A-Za-z_]\w*%|\{\{.*\}\}`)},
 	{"quotes", regexp.MustCompile("^[\"'`‘’“”„].*[\"'`‘’“”]$")},
-	{"the dashes of a flag", regexp.MustCompile(`^(--|[–—−])`)},
 }
 
 // variableArtifacts are what a shell removes from a line of an environment file, but Docker or systemd keep.
@@ -27,20 +26,40 @@ var variableArtifacts = append([]artifact{
 	{"a comment", regexp.MustCompile(`(^|\s)#|\s(;|//)`)},
 	{"an unexpanded variable", regexp.MustCompile(`\$[A-Za-z_]|%[A-Z_]{3,}%`)},
 	{"a stray character", regexp.MustCompile(`["\x{FFFD}]|^'|[';,\\]$`)}, // U+FFFD also matches invalid UTF-8
+	{"the dashes of a flag", regexp.MustCompile(`^(--|[–—−])`)},
 }, argumentArtifacts...)
 
-// CheckArgument returns an error if text, a lock name or key prefix from a command line, is probably not what its
-// author meant. It would select another lock than in other processes. The error begins with source.
-func CheckArgument(source, text string) error { return checkArtifacts(source, text, argumentArtifacts) }
+var controlCharacters = []artifact{{"a control character", regexp.MustCompile(`\p{Cc}`)}}
+
+// CheckArgument returns an error if text, a lock name or key prefix from a command line, has a control character, such
+// as the carriage return of a script with CRLF line endings. The error begins with source.
+func CheckArgument(source, text string) error { return checkArtifacts(source, text, controlCharacters) }
+
+// ArgumentWarning returns a warning if text, a lock name or key prefix from a command line, looks mistyped, or "". Such
+// text is valid, because it may be data. The warning begins with source.
+func ArgumentWarning(source, text string) string {
+	if found := findArtifact(text, argumentArtifacts); found != "" {
+		return fmt.Sprintf("%s %.80q seems to contain %s, and is used literally", source, text, found)
+	}
+	return ""
+}
 
 func checkArtifacts(source, text string, artifacts []artifact) error {
-	for _, a := range artifacts {
-		if found := a.pattern.FindString(text); found != "" {
-			return fmt.Errorf("%s %.80q contains %s (%+.20q), so it would select other locks than intended: correct it",
-				source, text, a.what, found)
-		}
+	if found := findArtifact(text, artifacts); found != "" {
+		return fmt.Errorf("%s %.80q contains %s, so it would select other locks than intended: correct it",
+			source, text, found)
 	}
 	return nil
+}
+
+// findArtifact describes the first of artifacts that text contains, or returns "".
+func findArtifact(text string, artifacts []artifact) string {
+	for _, a := range artifacts {
+		if found := a.pattern.FindString(text); found != "" {
+			return fmt.Sprintf("%s (%+.20q)", a.what, found)
+		}
+	}
+	return ""
 }
 
 var leadingDays = regexp.MustCompile(`^(\d*\.?\d+)d(.*)$`)

@@ -25,13 +25,22 @@ func TestRead_RejectsMistypedPrefix(t *testing.T) {
 	}
 }
 
-func TestCheckArgument(t *testing.T) {
-	for name, valid := range map[string]bool{
-		"issue #12": true, "Outer$Inner": true, "{order}:7": true, "it's": true, "caf\xe9": true, "می\u200cروم": true,
-		"job\r": false, "job ": false, "\u00a0job": false, `"job"`: false, "$JOB": false, "job-${ID}": false,
+func TestCheckArgument_RefusesOnlyControlCharacters(t *testing.T) {
+	for want, names := range map[string][]string{
+		"accepted": {"issue #12", "Outer$Inner", "{order}:7", "it's", "caf\xe9", "می\u200cروم", "%2Fvar%2Fdata"},
+		"warned":   {"job ", "\u00a0job", "\ufeffjob", `"job"`, `"public"."orders"`, "$Default", "job-${ID}", "%JOB%"},
+		"refused":  {"job\r", "a\nb", "\x1b[0m"},
 	} {
-		if err := CheckArgument("the name", name); (err == nil) != valid {
-			t.Errorf("%q: %v", name, err)
+		for _, name := range names {
+			got := "accepted"
+			if CheckArgument("the name", name) != nil {
+				got = "refused"
+			} else if ArgumentWarning("the name", name) != "" {
+				got = "warned"
+			}
+			if got != want {
+				t.Errorf("%q is %s, want %s", name, got, want)
+			}
 		}
 	}
 }
@@ -41,18 +50,5 @@ func TestRead_AcceptsDays(t *testing.T) {
 	var s Settings
 	if err := s.Read(); err != nil || s.TTL != 36*time.Hour {
 		t.Errorf("got %v, %v; want 36h", s.TTL, err)
-	}
-}
-
-func TestWarnings_MisspelledPrefixVariable(t *testing.T) {
-	for name, want := range map[string]int{
-		"REDLOCK_PREFIX": 1, "\ufeffREDLOCK_KEY_PREFIX": 1, keyPrefix + " ": 1, keyPrefix: 0, "MY_REDLOCK_PREFIX": 0,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Setenv(name, "app")
-			if s, masters, _ := readNodes(t, "a:1"); len(s.Warnings(masters)) != want {
-				t.Errorf("got %q, want %d warnings", s.Warnings(masters), want)
-			}
-		})
 	}
 }

@@ -2,16 +2,11 @@ package env
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 )
 
 // Warning describes a setting that is valid, but probably not what was meant.
 type Warning struct{ Problem, Consequence, Advice string }
-
-// prefixLookalike matches misspellings of REDLOCK_KEY_PREFIX, also after the byte order mark of an environment file.
-var prefixLookalike = regexp.MustCompile(`(?i)^\W*REDLOCK[_-]*(KEYS?[_-]*)?PREFIX\W*$`)
 
 // Warnings returns the warnings about the addresses and variables. masters is the result of [Settings.Masters].
 func (s *Settings) Warnings(masters []Master) (warnings []Warning) {
@@ -36,15 +31,8 @@ func (s *Settings) Warnings(masters []Master) (warnings []Warning) {
 			err.Error(), "It may use another database or transport than intended.", "Write a whole URL for each master.",
 		})
 	}
-	for _, entry := range os.Environ() {
-		name, _, _ := strings.Cut(entry, "=")
-		if s.urlsFromEnv && name != keyPrefix && prefixLookalike.MatchString(name) && os.Getenv(keyPrefix) == "" {
-			warnings = append(warnings, Warning{
-				fmt.Sprintf("the variable %+q is ignored", name),
-				"Processes that use its value as their key prefix can hold the same lock as this one.",
-				"Name it " + keyPrefix + ".",
-			})
-		}
+	if s.wasRead {
+		warnings = append(warnings, s.unknownVariableWarnings()...)
 	}
 	return warnings
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -53,5 +54,37 @@ func TestDocs_CommandsRun(t *testing.T) {
 	}
 	if calls < 8 {
 		t.Errorf("only %d calls", calls)
+	}
+}
+
+// The manual's pipelines release the locks that match their pattern, and no other, whatever the names contain.
+func TestDocs_PipelinesKeepNamesLiteral(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip(err)
+	}
+	_, client := startMasters(t)
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	t.Setenv("REDLOCK_NODE_TIMEOUT", "3s")
+	t.Setenv("GORACE", "atexit_sleep_ms=20")
+	billing, found := mustAcquire(t, client.Mutex("billing")), 0
+	pages, _ := filepath.Glob("../../docs/operations.md")
+	for _, path := range pages {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pipeline := range regexp.MustCompile("(?m)^redlock list .*\\|[^`]*").FindAllString(string(page), -1) {
+			found++
+			for _, rest := range []string{"\nbilling", " billing", ",billing", "'; redlock release --yes billing; '", `"\$(exit)`} {
+				mustAcquire(t, client.Mutex("export:a"+rest))
+			}
+			out, err := exec.Command("sh", "-c", pipeline).CombinedOutput()
+			if left, _ := client.List(t.Context(), "export:*"); err != nil || len(left) > 0 || billing.Verify(t.Context()) != nil {
+				t.Fatalf("%s: %v; %d locks are left, and billing reports %v:\n%s", path, err, len(left), billing.Verify(t.Context()), out)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("found no pipeline")
 	}
 }

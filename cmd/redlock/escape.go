@@ -25,6 +25,23 @@ func escape(s string) string {
 	return b.String()
 }
 
+// shellQuote returns s as one literal word of a shell command. The result is unchanged by escape: if s has an invisible
+// character, it uses the $'...' form of POSIX.1-2024, which older shells misread but do not execute.
+func shellQuote(s string) string {
+	if escape(s) == s {
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	}
+	var b strings.Builder
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			fmt.Fprintf(&b, `\%03o`, c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return "$'" + b.String() + "'"
+}
+
 // escapeJSON escapes the invisible characters that encoding/json leaves in a document, such as DEL and the C1 controls.
 // The document decodes to the same value.
 func escapeJSON(document string) string {

@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,4 +28,19 @@ func TestOutput_EscapesControlCharacters(t *testing.T) {
 		t.Errorf("decoded %+v, %v; want the name %q", locks, err, name)
 	}
 	expectOutput(t, 0, "^"+escaped+`\\xff\\n holds the mutex "`+escaped, "release", "--yes", name)
+}
+
+// A quoted word survives being printed and pasted. A shell without $'...' may misread it, but runs nothing.
+func TestShellQuote_KeepsTextLiteral(t *testing.T) {
+	for _, text := range []string{"", "it's é", "`exit 1` $(exit 1) $HOME \\ !", "a\n'; exit 1; '\\", "\xff\t1\n"} {
+		for _, shell := range []string{"bash", "sh"} {
+			if _, err := exec.LookPath(shell); err != nil {
+				continue
+			}
+			out, err := exec.Command(shell, "-c", "printf %s "+escape(shellQuote(text))).Output()
+			if exact := shell == "bash" || escape(text) == text; err != nil || exact && string(out) != text {
+				t.Errorf("%s reads %q as %q, %v", shell, text, out, err)
+			}
+		}
+	}
 }

@@ -87,8 +87,12 @@ func lockError(err error, conflictCode int) error {
 // commandError attaches the shell's exit code to a failure to find or start the command. It adds a hint if argv looks
 // like a shell command line, which similar tools accept.
 func commandError(argv []string, err error) error {
-	if len(argv) == 1 && strings.ContainsAny(argv[0], " \t\n") {
-		err = fmt.Errorf("%w; to run a whole line, use a shell: -- sh -c %q", err, argv[0])
+	switch line := argv[0]; {
+	case len(argv) > 1 || !strings.ContainsAny(line, " \t\n"):
+	case escape(line) == line:
+		err = fmt.Errorf("%w; to run a whole line, use a shell: -- sh -c %s", err, shellQuote(line))
+	default: // no quoting on one line works in every shell
+		err = fmt.Errorf("%w; to run a script, insert sh and -c before it", err)
 	}
 	code := exitCannotExecute
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {

@@ -44,7 +44,8 @@ Quorum:
   A lock needs a majority of the masters: 3 tolerate one failure, and 5 tolerate two.
   With 3 or more, a restarted master is quarantined until the locks it may have lost
   have expired. The other masters determine when that is; if too few of them reply,
-  --max-ttl applies.
+  --max-ttl applies. --wait 0 waits for a quarantine that prevents a quorum, unless a
+  master is unreachable.
 
 Environment of CMD:
   REDLOCK_NAME    the lock name; several names are sorted and joined with commas

@@ -26,7 +26,7 @@ An empty list is not an error.`
 
 const listExample = `  redlock list
   redlock list 'order:*'
-  redlock list --json | jq -r '.[] | select(.waiting > 0) | .name'`
+  redlock list --json | jq '.[] | select(.waiting > 0) | .name'`
 
 // listOptions are the flags and arguments of redlock list.
 type listOptions struct {
@@ -88,7 +88,7 @@ func listHint(command, prefix, name string) error {
 		return hint
 	}
 	if strings.ContainsAny(name, "*?[") {
-		return fmt.Errorf("hint: %s takes exact names; for a pattern, try redlock list %s", command, shellQuote(name))
+		return fmt.Errorf("hint: %s takes exact names; for a pattern, try %s", command, listCommand(name))
 	}
 	return nil
 }
@@ -99,9 +99,15 @@ func keyHint(prefix, name string) error {
 		return fmt.Errorf("hint: %q looks like a Redis key; for the names of locks, try redlock list", name)
 	}
 	if rest, ok := strings.CutPrefix(name, prefix+":"); ok && prefix != "" {
-		return fmt.Errorf("hint: names do not include the key prefix %q; try redlock list %s", prefix, shellQuote(rest))
+		return fmt.Errorf("hint: names do not include the key prefix %q; try %s", prefix, listCommand(rest))
 	}
 	return nil
 }
 
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+// listCommand returns the shell command that lists the locks that match pattern.
+func listCommand(pattern string) string {
+	if strings.HasPrefix(pattern, "-") {
+		return "redlock list -- " + shellQuote(pattern)
+	}
+	return "redlock list " + shellQuote(pattern)
+}

@@ -276,7 +276,8 @@ func TestRun_DetectsSelfDeadlock(t *testing.T) {
 func TestRun_SuggestsShell(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"redis://127.0.0.1:1"}
-	start(t, nodes, "run", "job", "--", "cd /srv && ./report.sh").expect(exitNotFound, 1, `use a shell: -- sh -c "cd /srv && ./report.sh"`)
+	start(t, nodes, "run", "job", "--", "echo `date` $X").expect(exitNotFound, 1, "use a shell: -- sh -c 'echo `date` $X'\n")
+	start(t, nodes, "run", "job", "--", "# first\nsecond").expect(exitNotFound, 1, "insert sh and -c before it\n")
 }
 
 func TestRun_ExportsPermit(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
 	"github.com/redquorum/locks/redlock"
@@ -83,7 +84,8 @@ type lockStatus struct {
 }
 
 // inspectLocks returns every kind of lock in use under name, or the free mutex if there is none. A name with commas is
-// also tried as a group. Without a quorum, it returns partial results along with the error.
+// also tried as a group, and need only be valid for one kind. Without a quorum, it returns partial results along with
+// the error.
 func inspectLocks(ctx context.Context, client *redlock.Client, name string) (found []lockStatus, err error) {
 	all := []lockStatus{
 		{kind: "mutex", handle: client.Mutex(name)},
@@ -93,19 +95,28 @@ func inspectLocks(ctx context.Context, client *redlock.Client, name string) (fou
 	if names := strings.Split(name, ","); len(names) > 1 {
 		all = append(all, lockStatus{kind: "group", handle: client.Group(names)})
 	}
-	for i := range all {
-		l := &all[i]
+	var valid []lockStatus
+	var invalid error
+	for _, l := range all {
 		status, problem := l.handle.Inspect(ctx)
+		if errors.Is(problem, redlock.ErrInvalid) || redis.HasErrorPrefix(problem, "CROSSSLOT") {
+			invalid = cmp.Or(invalid, lockError(problem, exitNotAcquired))
+			continue
+		}
 		err = cmp.Or(lockError(problem, exitNotAcquired), err)
 		if status == nil {
 			return nil, err
 		}
-		if l.Status = status; len(l.Holders) > 0 || l.Waiting > 0 {
-			found = append(found, *l)
+		l.Status = status
+		if valid = append(valid, l); len(l.Holders) > 0 || l.Waiting > 0 {
+			found = append(found, l)
 		}
 	}
+	if len(valid) == 0 {
+		return nil, invalid
+	}
 	if len(found) == 0 {
-		found = all[:1] // the mutex stands for all kinds
+		found = valid[:1] // the mutex stands for all kinds
 	}
 	return found, err
 }

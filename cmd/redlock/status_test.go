@@ -5,9 +5,11 @@ package main
 import (
 	"encoding/json"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -86,4 +88,30 @@ func TestStatus_AcceptsGroupName(t *testing.T) {
 	servers[0].Kill()
 	expectOutput(t, 0, `lock is released`, "release", "--yes", "invoices,orders")
 	expectOutput(t, 0, `invoices mutex free`, "status", "invoices")
+}
+
+// A name with commas is reachable whether or not its parts can form a group, and never stands for just one of them.
+func TestStatus_AcceptsCommaInName(t *testing.T) {
+	_, client := startMasters(t)
+	billing := mustAcquire(t, client.Mutex("billing"))
+	for _, name := range []string{"job,", ",", "a,,b", "a,a", "draft,billing"} {
+		mustAcquire(t, client.Mutex(name))
+		expectOutput(t, 0, name+` mutex (held|partial) web-3`, "status", name)
+		expectOutput(t, 0, `lock is released`, "release", "--yes", name)
+		expectOutput(t, exitFailure, `nobody holds`, "release", "--yes", name)
+	}
+	if err := billing.Verify(t.Context()); err != nil {
+		t.Error(err)
+	}
+	long := []string{strings.Repeat("a", redlock.MaxNameLen), "b"}
+	mustAcquire(t, client.Group(long))
+	expectOutput(t, 0, `lock is released`, "release", "--yes", strings.Join(long, ","))
+	expectOutput(t, exitUsage, `the name is empty`, "status", "")
+
+	endpoint, _ := redistest.StartCluster(t, 1)
+	for _, scheme := range []string{"redis://", "redis+cluster://"} {
+		t.Setenv(nodesVariable, scheme+endpoint[0].Addr)
+		endpoint[0].DB.Set(t.Context(), "lock:tile:52.5,13.4", "holder", 0)
+		expectOutput(t, 0, `lock is released`, "release", "--yes", "tile:52.5,13.4")
+	}
 }

@@ -1,8 +1,6 @@
 package fencing
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"strings"
 )
@@ -88,42 +86,4 @@ func (g *SQLGuard) statements() (statements, error) {
 		*statement = strings.ReplaceAll(*statement, defaultTable, g.table)
 	}
 	return s, nil
-}
-
-// mysqlErrorNumber extracts the number from an error of the MySQL driver, whose type has no method that returns it.
-var mysqlErrorNumber = regexp.MustCompile(`\bError (\d{4})\b`)
-
-// classify returns a driver's error, wrapped in ErrConflict or ErrInvalid if its cause is known.
-func (g *SQLGuard) classify(err error) error {
-	var code string // a PostgreSQL SQLSTATE or a MySQL error number
-	var postgres interface{ SQLState() string }
-	if errors.As(err, &postgres) {
-		code = postgres.SQLState()
-	} else if match := mysqlErrorNumber.FindStringSubmatch(err.Error()); match != nil {
-		code = match[1]
-	}
-	switch {
-	case code == "40001", code == "40P01", code == "1213": // serialization failure or deadlock
-		return fmt.Errorf("%w: %w", ErrConflict, err)
-	case code == "1020": // MariaDB with innodb_snapshot_isolation omits the SQLSTATE that retry loops look for
-		return fmt.Errorf("%w (SQLSTATE 40001): %w", ErrConflict, err)
-	case code == "22003", code == "1264":
-		return fmt.Errorf("%w: %w", g.tableError(needsBigint), err)
-	case code == "22001", code == "54000", code == "1406":
-		return fmt.Errorf("%w: %w", g.tableError("cannot store so long a name"), err)
-	case code == "42P10", strings.Contains(err.Error(), "ON CONFLICT clause does not match"): // the text is SQLite's
-		return fmt.Errorf("%w: %w", g.tableError(needsKey), err)
-	default:
-		return err
-	}
-}
-
-const (
-	needsKey    = "needs a primary or unique key on the column name alone"
-	needsBigint = "needs a 64-bit integer in the column token"
-)
-
-// tableError returns an error that matches ErrInvalid and reports a defect of the guard's table.
-func (g *SQLGuard) tableError(defect string) error {
-	return fmt.Errorf("%w: table %s %s", ErrInvalid, g.table, defect)
 }

@@ -3,6 +3,8 @@ package fencing_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"fmt"
 
 	"github.com/redquorum/locks/fencing"
 )
@@ -26,4 +28,52 @@ func ExampleSQLGuard_Tx() {
 		return
 	}
 	_ = SaveReport(ctx, guard, "report", "final", token) // matches fencing.ErrStale if a later holder was there
+}
+
+// Check the token first in a transaction that the caller, or its database library, has begun.
+func ExampleCheckTxQuery() {
+	ctx := context.Background()
+	db := sql.OpenDB(&fakeDB{rows: []driver.Value{int64(34)}}) // stands in for a database that has seen token 34
+	defer db.Close()
+	guard := fencing.NewSQLGuard(nil, fencing.PostgreSQL)
+
+	save := func(token fencing.Token) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = tx.Rollback() }()
+		if err := fencing.CheckTxQuery(ctx, guard, tx.QueryContext, "report", token); err != nil {
+			return err
+		}
+		// Read and write here.
+		return tx.Commit()
+	}
+	fmt.Println(save(34))
+	fmt.Println(save(33))
+	// Output:
+	// <nil>
+	// fencing: stale token: "report": 33 is lower than 34, the highest seen
+}
+
+// Repeat a transaction until it has no conflict. The function must have no effects outside the database.
+func ExampleIsConflict() {
+	ctx := context.Background()
+	db := sql.OpenDB(&fakeDB{echo: true}) // stands in for a database
+	defer db.Close()
+	guard := fencing.NewSQLGuard(db, fencing.PostgreSQL)
+
+	calls := 0
+	write := func(*sql.Tx) error {
+		if calls++; calls == 1 {
+			return stateError("40001") // the driver's error for a serialization failure
+		}
+		return nil
+	}
+	err := guard.Tx(ctx, "report", 34, write)
+	for fencing.IsConflict(err) {
+		err = guard.Tx(ctx, "report", 34, write)
+	}
+	fmt.Println(calls, err)
+	// Output: 2 <nil>
 }

@@ -9,7 +9,7 @@
 // Unless the check and the write are atomic, a newer holder can write between them and be overwritten by the older one.
 // Make them atomic with one of:
 //
-//   - a transaction: [SQLGuard.Tx] or [CheckTx]
+//   - a transaction: [SQLGuard.Tx], [CheckTx] or [CheckTxQuery]
 //   - a Redis script: [github.com/redquorum/locks/fencing/redisguard]
 //   - a mutex in the storage itself: see the [MemoryGuard] example
 //
@@ -56,8 +56,8 @@ var ErrStale = errors.New("fencing: stale token")
 var ErrInvalid = errors.New("fencing: invalid argument")
 
 // ErrConflict indicates that the database has aborted a transaction because of a concurrent one: a serialization
-// failure, a deadlock, or MariaDB's "Record has changed since last read". Roll back and repeat the transaction. Compare
-// with [errors.Is]; the driver's error is wrapped too.
+// failure, a deadlock, or MariaDB's "Record has changed since last read". Roll back and repeat the transaction. The
+// driver's error is wrapped too. Test with [IsConflict], which also recognizes conflicts in the caller's statements.
 var ErrConflict = errors.New("fencing: transaction conflict")
 
 // invalidError matches ErrInvalid without repeating its text.

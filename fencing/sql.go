@@ -35,8 +35,8 @@ var _ Guard = (*SQLGuard)(nil)
 var errNoDB = invalidError("the guard has no database: pass one to NewSQLGuard, or use CheckTx")
 
 // NewSQLGuard returns a guard backed by db. It does no I/O and does not take ownership of db, which may be nil if the
-// guard is used only with [CheckTx]. The table must exist before the first check; see [SQLGuard.EnsureSchema]. If the
-// dialect is unknown, the guard's operations fail with [ErrInvalid].
+// guard is used only with [CheckTx] or [CheckTxQuery]. The table must exist before the first check; see
+// [SQLGuard.EnsureSchema]. If the dialect is unknown, the guard's operations fail with [ErrInvalid].
 func NewSQLGuard(db *sql.DB, d Dialect) *SQLGuard {
 	return &SQLGuard{db: db, dialect: d, table: defaultTable, engineChecked: new(atomic.Bool)}
 }
@@ -92,7 +92,7 @@ func (g *SQLGuard) tryTable(ctx context.Context) error {
 	tx, err := g.WithTxOptions(nil).begin(ctx, []string{name}, t)
 	if err == nil {
 		defer func() { _ = tx.Rollback() }()
-		if err = g.check(ctx, name, t-1, drainingQuery(ctx, tx)); errors.Is(err, ErrStale) {
+		if err = g.check(ctx, name, t-1, drainingQuery(ctx, tx.QueryContext)); errors.Is(err, ErrStale) {
 			return nil
 		}
 	}
@@ -108,7 +108,7 @@ func (g *SQLGuard) Check(ctx context.Context, name string, t Token) error {
 	if g.db == nil {
 		return errNoDB
 	}
-	return retryConflicts(func() error { return g.check(ctx, name, t, drainingQuery(ctx, g.db)) })
+	return retryConflicts(func() error { return g.check(ctx, name, t, drainingQuery(ctx, g.db.QueryContext)) })
 }
 
 // CheckAll is like [SQLGuard.Check] for several names, in one transaction. It returns nil if t was accepted for every
@@ -135,8 +135,8 @@ func (g *SQLGuard) CheckAll(ctx context.Context, names []string, t Token) error 
 // idle_in_transaction_session_timeout on PostgreSQL or idle_transaction_timeout on MariaDB. SQLite has no such limit.
 //
 // The default isolation level is sufficient; [SQLGuard.WithTxOptions] selects another. If the check conflicts with
-// another transaction, Tx starts over until ctx is done. It calls fn at most once, so a conflict at the commit is
-// returned, as [ErrConflict].
+// another transaction, Tx starts over until ctx is done. It calls fn at most once, so a conflict in fn or at the commit
+// is returned; [IsConflict] recognizes both.
 func (g *SQLGuard) Tx(ctx context.Context, name string, t Token, fn func(*sql.Tx) error) error {
 	return g.transact(ctx, []string{name}, t, fn)
 }
@@ -177,7 +177,7 @@ func (g *SQLGuard) begin(ctx context.Context, names []string, t Token) (*sql.Tx,
 		return nil, uncheckedError(names[0], t, err)
 	}
 	for _, name := range names {
-		if err := g.checkInTx(ctx, name, t, drainingQuery(ctx, tx)); err != nil {
+		if err := g.checkInTx(ctx, name, t, drainingQuery(ctx, tx.QueryContext)); err != nil {
 			_ = tx.Rollback()
 			return nil, err
 		}
@@ -193,31 +193,6 @@ func retryConflicts(attempt func() error) error {
 			return err
 		}
 	}
-}
-
-// CheckTx checks t within an existing transaction. queryRow is the transaction's single-row query method:
-//
-//	fencing.CheckTx(ctx, guard, tx.QueryRowContext, name, token)                    // database/sql, sqlx
-//	fencing.CheckTx(ctx, guard, tx.Statement.ConnPool.QueryRowContext, name, token) // GORM
-//	fencing.CheckTx(ctx, guard, tx.QueryRow, name, token)                           // pgx, river
-//
-// Call CheckTx before any read. The check may wait for an earlier holder, which makes preceding reads stale. Under
-// REPEATABLE READ, the MySQL default, a preceding read fixes the snapshot and makes later reads stale too. PostgreSQL,
-// and MariaDB with innodb_snapshot_isolation, fail the check with [ErrConflict] instead.
-//
-// If CheckTx returns nil, t is the highest token for name and is recorded on commit; other checks of name block until
-// the transaction ends. Otherwise the caller must roll back. After [ErrConflict], it should repeat the whole
-// transaction. See [Guard] for the other errors.
-func CheckTx[Row interface{ Scan(dest ...any) error }](
-	ctx context.Context, g *SQLGuard, queryRow func(ctx context.Context, query string, args ...any) Row,
-	name string, t Token,
-) error {
-	return g.checkInTx(ctx, name, t, func(query string, args []any, dest ...any) error {
-		if err := queryRow(ctx, query, args...).Scan(dest...); !errors.Is(err, sql.ErrNoRows) {
-			return err
-		}
-		return nil
-	})
 }
 
 // A rowQuery runs a statement and scans the row that it selects, if any, into dest.
@@ -273,16 +248,11 @@ func (g *SQLGuard) check(ctx context.Context, name string, t Token, query rowQue
 	}
 }
 
-// querier is a *sql.DB or a *sql.Tx.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
 // drainingQuery returns a rowQuery that reads each result to the end. Outside a transaction, the statement does not
 // commit until then.
-func drainingQuery(ctx context.Context, db querier) rowQuery {
+func drainingQuery(ctx context.Context, run func(context.Context, string, ...any) (*sql.Rows, error)) rowQuery {
 	return func(query string, args []any, dest ...any) error {
-		rows, err := db.QueryContext(ctx, query, args...)
+		rows, err := run(ctx, query, args...)
 		if err != nil {
 			return err
 		}

@@ -41,6 +41,7 @@ func TestSQLGuard_RejectsInvalidConfig(t *testing.T) {
 			"EnsureSchema": guard.EnsureSchema(t.Context()),
 			"Check":        guard.Check(t.Context(), "a", 1),
 			"CheckTx":      fencing.CheckTx(t.Context(), guard, db.QueryRowContext, "a", 1),
+			"CheckTxQuery": fencing.CheckTxQuery(t.Context(), guard, db.QueryContext, "a", 1),
 			"Tx":           guard.Tx(t.Context(), "a", 1, writeNothing),
 		} {
 			if err == nil || err.Error() != want {
@@ -202,6 +203,15 @@ func TestSQLGuard_RejectsInvalidTokenWithoutIO(t *testing.T) {
 	}
 	if got := d.takeLog(); got != "" {
 		t.Errorf("database calls: %s", got)
+	}
+}
+
+// GORM returns a zero sql.Row if it cannot prepare a statement.
+func TestCheckTx_FailsOnZeroRow(t *testing.T) {
+	unprepared := func(context.Context, string, ...any) *sql.Row { return &sql.Row{} }
+	err := fencing.CheckTx(t.Context(), fencing.NewSQLGuard(nil, fencing.PostgreSQL), unprepared, "a", 7)
+	if err == nil || errors.Is(err, fencing.ErrStale) || errors.Is(err, fencing.ErrInvalid) {
+		t.Errorf("got %v, want an error that allows a retry", err)
 	}
 }
 

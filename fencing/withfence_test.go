@@ -45,6 +45,24 @@ func TestWithFence_CallsOverriddenCheck(t *testing.T) {
 	}
 }
 
+func TestWithFence_NeedsOwnConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := (&fakeDB{echo: true}).open(t)
+		db.SetMaxOpenConns(1)
+		mutex := fakelock.New(t).Client().Mutex("a", redlock.WithFence(fencing.NewSQLGuard(db, fencing.PostgreSQL)))
+		tx, err := db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := redlock.Do(t.Context(), mutex, noWork); !errors.Is(err, redlock.ErrNotFenced) {
+			t.Errorf("while a transaction has the only connection: %v, want ErrNotFenced", err)
+		}
+		if err := errors.Join(tx.Rollback(), redlock.Do(t.Context(), mutex, noWork)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestLead_StopsOnInvalidFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := new(fakeDB).open(t)

@@ -18,6 +18,9 @@ import (
 // the error matches [ErrNotFenced] and the guard's error. [Lead] retries unless that is [fencing.ErrStale] or
 // [fencing.ErrInvalid]. Closing the client cancels the check and releases the lock; the error then matches [ErrClosed].
 //
+// A [fencing.SQLGuard] uses a connection of its own for the check. Acquire the lock before beginning a transaction, or
+// the callers can exhaust the pool and block the check.
+//
 // The option is invalid for semaphores and readers, whose holders run concurrently. The default, nil, means no guard.
 func WithFence(g fencing.Guard) Option {
 	return lockOption(func(c *lockConfig) { c.fence = g })

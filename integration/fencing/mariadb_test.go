@@ -16,9 +16,10 @@ func TestMariaDB(t *testing.T) {
 	testDatabase(t, d)
 	testServer(t, d)
 	for name, test := range map[string]func(*testing.T, database){
-		"a name that is too long is refused": longNames,
-		"a view can be the table":            tableBehindView,
-		"all who wait for a new name get in": newName,
+		"a name that is too long is refused":  longNames,
+		"a view can be the table":             tableBehindView,
+		"all who wait for a new name get in":  newName,
+		"only a primary key avoids gap locks": gapLocks,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -18,6 +18,7 @@ func TestPostgreSQL(t *testing.T) {
 		"a transaction that has failed is not taken for written": swallowedFailure,
 		"a name that cannot be stored is refused":                impossibleName,
 		"other libraries may begin the transaction":              otherLibraries,
+		"GORM fails without a panic if it cannot prepare":        unpreparedByGORM,
 		"a role need not create tables":                          restrictedRole,
 	} {
 		t.Run(name, func(t *testing.T) {

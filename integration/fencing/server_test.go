@@ -21,6 +21,7 @@ func testServer(t *testing.T, d database) {
 		"the table may be in another schema":                             otherSchema,
 		"the tokens of old leases can be told by their time":             forgetOld,
 		"a conflict is repeated or reported as one":                      conflicts,
+		"a conflict in the function is recognized":                       conflictInFunction,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,12 +1,15 @@
 package fencing_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/testing/fakelock"
 )
 
 func TestSQLite(t *testing.T) {
@@ -16,6 +19,35 @@ func TestSQLite(t *testing.T) {
 		t.Parallel()
 		busyDatabase(t, files())
 	})
+}
+
+// The recipe of docs/fencing.md for unit tests.
+func TestSQLite_InMemory(t *testing.T) {
+	db, err := sql.Open("sqlite", ":memory:") // modernc.org/sqlite
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(1) // each connection would have its own database
+	guard := fencing.NewSQLGuard(db, fencing.SQLite)
+	if err := guard.EnsureSchema(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	mustExec(t, db, "CREATE TABLE writes (id integer PRIMARY KEY, name text, what text)")
+	mutex := fakelock.New(t).Client().Mutex("a", redlock.WithFence(guard))
+	err = redlock.Do(t.Context(), mutex, func(ctx context.Context) error {
+		lease, _ := redlock.FromContext(ctx)
+		return errors.Join(
+			guard.Tx(ctx, "a", lease.Token(), put("a", "current")),
+			guard.Check(ctx, "a", lease.Token()+1), // the next holder
+			guard.Tx(ctx, "a", lease.Token(), put("a", "stale")),
+		)
+	})
+	if !errors.Is(err, fencing.ErrStale) {
+		t.Errorf("got %v, want ErrStale", err)
+	}
+	store{db, guard}.wantWritten(t, "a", "current")
 }
 
 func busyDatabase(t *testing.T, d database) {

@@ -35,7 +35,7 @@ func TestResolution_CoversRestartDuringLastRound(t *testing.T) {
 		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 		var restarted atomic.Bool
 		c.Links[2].Inject(locktest.Only(node.Check, func(op *node.Op) locktest.Fault {
-			if op.Expected == "" || restarted.Swap(true) {
+			if op.Resolution.Expected == "" || restarted.Swap(true) {
 				return locktest.Fault{}
 			}
 			time.AfterFunc(ms, func() {

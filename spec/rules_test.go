@@ -136,7 +136,7 @@ func TestRules_LateAcquireLeavesPermitBesideCopy(t *testing.T) {
 		first := n.Run(acquire)
 		guard := node.NewRestartGuard("", time.Minute, 0)
 		copied := n.Run(&node.Op{
-			Kind: node.CopyLong, Guard: guard, Expected: n.Run(&node.Op{Kind: node.Check, Guard: guard}).Restart.Record,
+			Kind: node.CopyLong, Guard: guard, Destination: n.Run(&node.Op{Kind: node.Check, Guard: guard}).Restart.Record,
 			Page: &node.Page{Entries: []node.Entry{{Key: keys.Copies, Hold: "0 other", Remaining: time.Hour}}},
 		})
 		if first.Verdict != node.Granted || first.Slot != 0 || copied.Verdict != node.Granted {

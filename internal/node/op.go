@@ -104,7 +104,7 @@ type Op struct {
 	Fair    bool      // Acquire without a ticket: grant only if there are no waiters
 
 	Holder     string        // the ID of the attempt, opaque to nodes
-	TTL        time.Duration // Acquire, Extend, Repair: the lock's TTL, in whole milliseconds; Check: see Expected
+	TTL        time.Duration // Acquire, Extend, Repair: the lock's TTL, in whole milliseconds
 	Floor      int64         // Acquire, Extend, Repair, Check: client time in µs; an acquire draws at least this
 	Token      int64         // Raise, Extend, Repair: the fencing token of the lease
 	CounterTTL time.Duration // Acquire, Raise, Extend, Repair: the fence counter's minimum TTL; 0 means forever
@@ -115,8 +115,9 @@ type Op struct {
 	TombstoneTTL   time.Duration
 	ForceTombstone bool
 
-	// Replaces makes the Acquire of a Mutex take over from this holder, whose tombstone then lives for TombstoneTTL.
-	Replaces string
+	// Replaces makes the Acquire of a Mutex take over from this holder, whose tombstone then lives for ReplacedTTL.
+	Replaces    string
+	ReplacedTTL time.Duration
 
 	// MinHold is how long the Release of a Mutex keeps the locks without a holder. If it is 0, they are deleted.
 	MinHold time.Duration
@@ -124,18 +125,18 @@ type Op struct {
 	// Guard keeps quarantined nodes from granting an Acquire. It may be nil, except for Check and Probe.
 	Guard *RestartGuard
 	// Lifetime is how long an Acquire, Extend or Repair with a Guard can keep the lock on the node: the greater of its
-	// TTL and its minimum hold, ignoring either if it is long. For a Check with Expected, it is the longest lifetime of
-	// the locks that the node may have lost.
+	// TTL and its minimum hold, ignoring either if it is long.
 	Lifetime time.Duration
-	// Expected is the record that the node must have for a CopyLong to succeed, or for a Check to end the quarantine
-	// after TTL. A Check without it resolves nothing.
-	Expected Record
+	// Resolution, unless it is zero, makes a Check resolve the node's quarantine.
+	Resolution Resolution
 	// RestartQuarantine makes a Check restart a quarantine that was detected by a client whose clock is ahead.
 	RestartQuarantine bool
 	// Long means that the lock may be long, so the operation maintains the node's index. It requires a Guard.
 	Long bool
 	// Page is the previous page for ListLong, and the page to store for CopyLong. Both start with an empty one.
 	Page *Page
+	// Destination is the record that the node must have for a CopyLong to succeed.
+	Destination Record
 
 	// Rollback marks the Release of a refused attempt. For a mutex, it wakes only waiters that it may have blocked.
 	Rollback bool
@@ -143,6 +144,13 @@ type Op struct {
 	// Cache, if set, lets the nodes share the arguments that they build. They do not depend on Guard or Long;
 	// a copy that differs in anything else must not keep it.
 	Cache *ArgCache
+}
+
+// Resolution tells a quarantined node when it may vote again.
+type Resolution struct {
+	Expected    Record        // the node ignores the resolution unless this is still its record
+	EndsIn      time.Duration // how much longer the quarantine lasts
+	LongestLost time.Duration // the longest lifetime of the locks that the node may have lost
 }
 
 // ArgCache holds the script arguments of one [Op], so that they are built once for all nodes. It is safe for concurrent

@@ -73,14 +73,13 @@ func (e *Engine) resolveQuarantine() <-chan struct{} {
 // The age of a quarantine is unknown if a client whose clock is ahead detected it. Such a quarantine is restarted, but
 // only after about a second, which gives that client time to resolve it on all nodes.
 func (e *Engine) checkUntilResolved() {
-	resolutions := make([]node.Op, len(e.nodes))
+	resolutions := make([]node.Resolution, len(e.nodes))
 	var states restartStates
 	for delay, incomplete := minCheckInterval, 0; ; {
 		states = e.checkNodes(states, func(i int) *node.Op {
 			return &node.Op{
 				Kind: node.Check, Guard: e.guard, Floor: e.clock.Now().Wall.UnixMicro(),
-				Expected: resolutions[i].Expected, TTL: resolutions[i].TTL, Lifetime: resolutions[i].Lifetime,
-				RestartQuarantine: delay == node.MaxRoundSpan,
+				Resolution: resolutions[i], RestartQuarantine: delay == node.MaxRoundSpan,
 			}
 		})
 		incomplete++
@@ -119,20 +118,20 @@ func (e *Engine) checkNodes(previous restartStates, check func(i int) *node.Op) 
 // It returns how many quarantines are unresolved, how many of them it has decided, and how many nodes missed their
 // resolution.
 func (e *Engine) prepareResolutions(
-	resolutions []node.Op, states restartStates, retried bool,
+	resolutions []node.Resolution, states restartStates, retried bool,
 ) (unresolved, decided, missed int) {
 	for i, state := range states.nodes {
 		if state == nil && resolutions[i].Expected != "" {
 			missed++
 			continue
 		}
-		resolutions[i] = node.Op{}
+		resolutions[i] = node.Resolution{}
 		if state == nil || !state.Record.Unresolved() {
 			continue
 		}
 		unresolved++
 		if left, ok := states.remainingQuarantine(i, retried); ok && e.copyLongLocks(states.nodes, i) {
-			resolutions[i] = node.Op{Expected: state.Record, TTL: left, Lifetime: states.longestLifetime()}
+			resolutions[i] = node.Resolution{Expected: state.Record, EndsIn: left, LongestLost: states.longestLifetime()}
 			decided++
 		}
 	}

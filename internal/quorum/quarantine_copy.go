@@ -12,7 +12,7 @@ import (
 func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	stored := true
 	store := func(page *node.Page) bool {
-		op := &node.Op{Kind: node.CopyLong, Guard: e.guard, Expected: states[dst].Record, Page: page}
+		op := &node.Op{Kind: node.CopyLong, Guard: e.guard, Destination: states[dst].Record, Page: page}
 		stored = e.callNode(dst, op).Verdict == node.Granted
 		return stored
 	}

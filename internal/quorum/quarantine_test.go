@@ -21,7 +21,7 @@ type slowResolveNode struct {
 }
 
 func (n slowResolveNode) Put(c *node.Call) {
-	if c.Op.Expected == "" {
+	if c.Op.Resolution.Expected == "" {
 		n.Node.Put(c)
 		return
 	}

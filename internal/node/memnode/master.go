@@ -127,7 +127,7 @@ func (m *Master) Wipe() {
 // Establish makes a new master vote for clients with this key prefix, as if its first quarantine had ended.
 func (m *Master) Establish(prefix string) {
 	check := node.Op{Kind: node.Check, Guard: node.NewRestartGuard(prefix, time.Second, 0)}
-	check.Expected = m.Run(&check).Restart.Record
+	check.Resolution.Expected = m.Run(&check).Restart.Record
 	m.Run(&check)
 }
 

@@ -56,7 +56,7 @@ func TestNoScript_SparesCallsThatAreNotRepeated(t *testing.T) {
 	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
 	dequeue, takeover := op(node.Dequeue, "a", "a"), op(node.Acquire, "a", "a")
 	dequeue.Ticket = &node.Ticket{Waiter: "a", Channel: channel}
-	takeover.Replaces, takeover.TombstoneTTL = "b", time.Minute
+	takeover.Replaces, takeover.ReplacedTTL = "b", time.Minute
 	ops := []*node.Op{
 		dequeue, takeover, {Kind: node.Check, Guard: batchGuard},
 		{Kind: node.ListLong, Guard: batchGuard, Page: new(node.Page)},

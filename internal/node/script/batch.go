@@ -20,7 +20,7 @@ const (
 var batch = fromText(strings.NewReplacer(
 	"ACQUIRE_SCRIPT", asFunction(scripts[node.Mutex][node.Acquire]),
 	"RELEASE_SCRIPT", asFunction(scripts[node.Mutex][node.Release]),
-).Replace(source("mutex/batch")), nil, nil)
+).Replace(files["mutex/batch"].code), nil, nil)
 
 // isBatchable reports whether mutex/batch.lua can express op: the first attempt at a plain mutex, or its release.
 func isBatchable(op *node.Op) bool {

@@ -2,10 +2,17 @@
 // its script, and decodes the reply into a vote. Package redisnode runs the scripts on Redis, package memnode in
 // memory.
 //
-// A script is a concatenation of files from the lua directory: helpers first, then the step. Its upper-case constants,
-// including the reply codes, are defined in constants.go.
+// A script is a file from the lua directory, preceded by the files that it uses. Its upper-case constants, including
+// the reply codes, are defined in constants.go. Each file declares its inputs, and the script is assembled from these
+// declarations:
 //
-// Each step names its keys and arguments at the top. Durations are in milliseconds. These arguments recur:
+//	-- Uses     fence: storeCounter             the file needs these names from fence.lua
+//	-- KEYS     locks, counters                 its keys, after those of the files that it uses
+//	local holder, names = unpack(ARGV, 1, 2)    its arguments, likewise
+//	local waiter, ticket = unpack(ARGV, 3)      optional arguments, which are absent if the first would be empty
+//	-- ARGV     ..., tickets                    a list that follows its other arguments
+//
+// encode.go maps the name of each key and argument to its value. Durations are in milliseconds. These arguments recur:
 //
 //	holder          the ID of the attempt
 //	names           the number of names; the keys come in columns, so the lock of name i is KEYS[locks + i]

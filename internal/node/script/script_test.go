@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,20 +25,49 @@ func TestScripts_UseNoUndefinedGlobals(t *testing.T) {
 			all[fmt.Sprintf("long %v %v", p, kind)] = longScripts[p][kind]
 		}
 	}
-	defined := strings.Fields("KEYS ARGV redis math string ipairs pairs pcall select tonumber type unpack")
-	state := lua.NewState()
-	defer state.Close()
 	for name, s := range all {
-		f, err := state.LoadString(s.Text)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		for _, global := range globalsOf(f.Proto) {
-			if !slices.Contains(defined, global) {
-				t.Errorf("%s uses the undefined global %s", name, global)
-			}
+		if undefined := freeNames(t, s.Text); len(undefined) > 0 {
+			t.Errorf("%s uses the undefined globals %v", name, undefined)
 		}
 	}
+}
+
+// A file can be read alone only if it says where each foreign name comes from.
+func TestFiles_DeclareWhatTheyUse(t *testing.T) {
+	for name, f := range files {
+		var declared []string
+		for _, u := range f.uses {
+			declared = append(declared, u.names...)
+			for _, used := range u.names {
+				definition := regexp.MustCompile(`(?m)^local (function |(\w+, )*)` + used + `\b`)
+				if u.file != "PRIMITIVE" && !definition.MatchString(files[u.file].code) {
+					t.Errorf("%s uses %s, which %s does not define", name, used, u.file)
+				}
+			}
+		}
+		slices.Sort(declared)
+		used := slices.DeleteFunc(freeNames(t, f.code), func(name string) bool {
+			return strings.HasSuffix(name, "_SCRIPT") // inserted by batch.go or long.go
+		})
+		if !slices.Equal(used, declared) {
+			t.Errorf("%s uses %v, but declares %v", name, used, declared)
+		}
+	}
+}
+
+// freeNames returns the names that text uses and neither it nor Redis defines, in sorted order.
+func freeNames(t *testing.T, text string) []string {
+	t.Helper()
+	state := lua.NewState()
+	defer state.Close()
+	f, err := state.LoadString(text)
+	if err != nil {
+		t.Fatalf("%v in:\n%s", err, text)
+	}
+	predefined := strings.Fields("KEYS ARGV redis math string ipairs pairs pcall select tonumber type unpack")
+	names := slices.DeleteFunc(globalsOf(f.Proto), func(name string) bool { return slices.Contains(predefined, name) })
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // globalsOf returns the globals that f and its nested functions read or write.

@@ -53,6 +53,16 @@ func (w *Writer) addInterned(values ...string) {
 
 func (w *Writer) add(args ...any) { w.args = append(w.args, args...) }
 
+// dropIfEmpty removes the last argument if it is an empty string, and reports whether it was.
+func (w *Writer) dropIfEmpty() bool {
+	last := len(w.args) - 1
+	if w.args[last] != "" {
+		return false
+	}
+	w.args = w.args[:last]
+	return true
+}
+
 // Split returns the keys and arguments that a command gives to its script.
 func Split(command []any) (keys, args []any) {
 	n, _ := command[2].(int) // set by endKeys

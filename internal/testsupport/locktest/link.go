@@ -172,7 +172,7 @@ func Only(kind node.Kind, f Injector) Injector {
 // OnlyResolutions restricts f to the operations that resolve a quarantine.
 func OnlyResolutions(f Injector) Injector {
 	return func(op *node.Op) Fault {
-		if op.Expected != "" {
+		if op.Resolution.Expected != "" {
 			return f(op)
 		}
 		return Fault{}

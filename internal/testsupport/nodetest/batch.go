@@ -20,7 +20,8 @@ func Batches(t *testing.T, p Pair, send func([]*node.Op) []node.Vote, seed uint6
 		}
 		if step%100 == 0 || step%100 == 10 { // begins a quarantine, and ends it
 			for i, n := range []node.Node{p.A, p.B} {
-				check := &node.Op{Kind: node.Check, Guard: guard, Expected: s.records[i], Floor: p.Now().UnixMicro()}
+				check := &node.Op{Kind: node.Check, Guard: guard, Floor: p.Now().UnixMicro()}
+				check.Resolution.Expected = s.records[i]
 				s.records[i] = Ask(n, check).Restart.Record
 			}
 		}

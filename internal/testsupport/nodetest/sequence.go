@@ -96,8 +96,11 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 // checkOp returns an operation that reads the restart record and may resolve or restart a quarantine.
 func (s *sequence) checkOp(now time.Time) *node.Op {
 	return &node.Op{
-		Kind: node.Check, Guard: guard, Expected: pick(s.rng, "", s.records[0]), TTL: pick(s.rng, 0, shortTTL),
-		Lifetime: pick(s.rng, 0, longTTL), Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0,
+		Kind: node.Check, Guard: guard,
+		Resolution: node.Resolution{
+			Expected: pick(s.rng, "", s.records[0]), EndsIn: pick(s.rng, 0, shortTTL), LongestLost: pick(s.rng, 0, longTTL),
+		},
+		Floor: s.clientTime(now), RestartQuarantine: s.rng.IntN(4) == 0,
 	}
 }
 
@@ -108,11 +111,11 @@ func (s *sequence) clientTime(now time.Time) int64 {
 
 // forNodeB returns op with the expected record replaced by that of the second node.
 func (s *sequence) forNodeB(op *node.Op) *node.Op {
-	if op.Expected == "" {
+	if op.Resolution.Expected == "" {
 		return op
 	}
 	twin := *op
-	twin.Expected = s.records[1]
+	twin.Resolution.Expected = s.records[1]
 	return &twin
 }
 

@@ -150,8 +150,8 @@ func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
 	switch {
 	case v.Reason == node.Quarantined:
 		h.checkQuarantine(l, v)
-	case op.Kind == node.Check && op.Expected != "" && v.Restart != nil:
-		h.markUnprotected(l, op.Expected, v.Restart)
+	case op.Kind == node.Check && op.Resolution.Expected != "" && v.Restart != nil:
+		h.markUnprotected(l, op.Resolution.Expected, v.Restart)
 	case op.Kind == node.CopyLong:
 		h.recordCopies(l.node, op.Page)
 	case op.Kind == node.Acquire && h.isStaleCopy(l.node, v):

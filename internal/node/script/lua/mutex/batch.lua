@@ -1,12 +1,13 @@
--- Acquires and releases mutexes of distinct names: see batch.go. It applies no rule itself. It recognizes the operations
--- to which none applies, and passes the others to acquire.lua and release.lua, which batch.go inserts as the functions
--- ACQUIRE_SCRIPT and RELEASE_SCRIPT.
+-- Acquires and releases mutexes of distinct names: see batch.go. It completes the operations to which no
+-- special rule applies, and passes the others to acquire.lua and release.lua, which batch.go inserts as the functions
+-- ACQUIRE_SCRIPT and RELEASE_SCRIPT. It restates when each rule of those files applies, so a new rule must be added
+-- here too.
 --
 -- Most locks take this path, so it is written for the master's CPU. Each argument, table, closure and conversion of text
 -- to a number adds about 1% to the cost of a lock, which is why there are no helper functions.
 --
--- KEYS  if there are acquires and the restart guard is on: detectedAt, record, horizon
--- ARGV  if there are acquires: their number, policy
+-- If there are acquires, the keys begin with detectedAt, record and horizon (if the restart guard is on), and the
+-- arguments with the number of acquires and the policy. batch.go writes them.
 --
 -- The columns of the acquires follow, then those of the releases. A column has one element for each operation, and is
 -- named by its offset: the lock of operation i is KEYS[locks + i]. The acquires' arguments end with their settings: the

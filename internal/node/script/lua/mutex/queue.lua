@@ -1,3 +1,7 @@
+-- The rules by which a mutex passes to its waiters.
+--
+-- Uses     queue: eachTicket, wake
+
 -- heartbeatAhead returns the ms left of the first ticket ahead of this waiter's, or nil if there is none. A ticket that
 -- is not settled is behind all others.
 local function heartbeatAhead(queue, waiters, now, waiter, settled)

@@ -1,5 +1,8 @@
 -- Stores or renews a ticket. If the ticket moves back, it wakes the waiters that can now acquire.
 --
+-- Uses     queue: enqueue, minHeartbeat
+-- Uses     shared/layout: micros, now, queue, waiters
+-- Uses     PRIMITIVE: checkAcquire, ticketMode, wakeNext
 -- Replies  {CODE_GRANTED, number, position, free}  free is 1 if an acquire would be granted now
 
 local waiter, state, ticket, channel = unpack(ARGV, 5, 8)

@@ -1,11 +1,13 @@
 -- Lists the holders.
 --
+-- Uses     copies: copiesIn
+-- Uses     shared/layout: companion, copies, fence, holders, limit, now, queue
 -- Replies  {counter, waiters, ...}  the fence counter, the length of the queue, and four values for each hold: its
 --                                   holder, its ms left, 0, and 1 for a writer
 
-local isSemaphore = tonumber(ARGV[2]) > 0 -- only a semaphore has permits
-local expiries = isSemaphore and KEYS[6] or holders
-local writer = not isSemaphore and KEYS[6]
+local isSemaphore = tonumber(limit) > 0 -- only a semaphore has permits
+local expiries = isSemaphore and companion or holders
+local writer = not isSemaphore and companion
 
 local view = {tonumber(redis.call('GET', fence) or 0), redis.call('ZCARD', queue)}
 

@@ -4,6 +4,10 @@
 --
 -- issued  ZSET  number -> number: every number given out from the lowest member to the highest. It exists only while
 --               there are several holders, and covers the numbers of the last ISSUED_WINDOW ms
+--
+-- Uses     fence: storeCounter
+-- Uses     shared/layout: fence, holders, issued
+-- Uses     PRIMITIVE: countOthers
 
 local function decimal(number) return string.format('%.0f', number) end
 

@@ -90,8 +90,8 @@ func (h *NodeHealth) vote() NodeVote {
 	case h.Votes():
 		v.Vote = VoteGranted
 	case h.Silent > 0:
-		v.Err = fmt.Errorf("does not vote for another %v, because it may have forgotten who holds a lock",
-			h.Silent.Round(time.Millisecond))
+		v.Err = fmt.Errorf("does not vote for another %v, because it %w",
+			h.Silent.Round(time.Millisecond), node.ErrQuarantined)
 	case h.Err == nil:
 		v.Err = errors.New("is a replica")
 	}

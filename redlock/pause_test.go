@@ -33,7 +33,8 @@ func TestQuarantine_OutageNamesRestartGuard(t *testing.T) {
 		cl.Nodes[0].Start()
 		cl.Nodes[1].Wipe()
 		_, err := c.Mutex("a", redlock.WithWait(time.Second)).Acquire(t.Context())
-		for _, err := range []error{err, locktest.TryUnrelated(t, c)} {
+		_, unhealthy := c.Health(t.Context())
+		for _, err := range []error{err, locktest.TryUnrelated(t, c), unhealthy} {
 			for _, want := range []string{"restart guard", "WithMaxTTL", "doctor --wait"} {
 				if strings.Count(fmt.Sprint(err), want) != 1 {
 					t.Errorf("want %q once in: %v", want, err)

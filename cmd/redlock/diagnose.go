@@ -30,11 +30,14 @@ type finding struct {
 	advice      string
 }
 
-// nodeChecks are applied to each master in order, up to its first failure, which usually causes the later ones.
-var nodeChecks = []struct {
+// nodeCheck is a finding and the test for it.
+type nodeCheck struct {
 	finding
 	matches func(h redlock.NodeHealth) bool
-}{
+}
+
+// nodeChecks are applied to each master in order, up to its first failure, which usually causes the later ones.
+var nodeChecks = []nodeCheck{
 	{finding{
 		isFailure:   true,
 		problem:     "is the same server as another master",
@@ -69,6 +72,12 @@ var nodeChecks = []struct {
 	}, func(h redlock.NodeHealth) bool {
 		return errorContains(h.Err, "NOPERM", "no permissions", "ACL failure", "The user executing the script")
 	}},
+	{finding{
+		isFailure:   true,
+		problem:     "refuses writes",
+		consequence: "It cannot vote, which reduces fault tolerance.",
+		advice:      "Free its disk after MISCONF, raise maxmemory after OOM, or reconnect its replicas after NOREPLICAS.",
+	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "MISCONF", "OOM ", "NOREPLICAS") }},
 	{finding{
 		isFailure:   true,
 		problem:     "gives no usable answer",
@@ -126,12 +135,18 @@ var nodeChecks = []struct {
 		advice: "Give it two replicas and run CONFIG SET min-replicas-to-write 1. " +
 			"Without Sentinel, locks need no replicas.",
 	}, func(h redlock.NodeHealth) bool { return h.Detached }},
-	{finding{
-		problem:     "writes no append-only file",
-		consequence: "It loses its locks on restart. If a majority restarts at once, held leases are lost.",
-		advice:      "If the masters can restart together, run CONFIG SET appendonly yes.",
-	}, func(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }},
 }
+
+// persistenceCheck finds the masters that can grant a held lock again after a restart.
+func persistenceCheck(s *survey) nodeCheck {
+	return nodeCheck{finding{
+		problem:     "writes no append-only file",
+		consequence: "It loses its locks on restart, and without the restart guard it can then grant them again.",
+		advice:      "Run CONFIG SET appendonly yes, or turn the restart guard on.",
+	}, func(h redlock.NodeHealth) bool { return isVolatile(h) && !s.isProtected() }}
+}
+
+func isVolatile(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }
 
 // errorContains reports whether the message of err contains any of words.
 func errorContains(err error, words ...string) bool {
@@ -144,11 +159,11 @@ func errorContains(err error, words ...string) bool {
 }
 
 // diagnoseNodes returns one finding per problem, naming all affected masters.
-func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
-	failed := make([]bool, len(nodes))
-	for _, c := range nodeChecks {
+func diagnoseNodes(s *survey) (all []finding) {
+	failed := make([]bool, len(s.nodes))
+	for _, c := range append(slices.Clip(nodeChecks), persistenceCheck(s)) {
 		var affected []string
-		for i, h := range nodes {
+		for i, h := range s.nodes {
 			if failed[i] || !c.matches(h) {
 				continue
 			}
@@ -165,7 +180,7 @@ func diagnoseNodes(nodes []redlock.NodeHealth) (all []finding) {
 			all = append(all, f)
 		}
 	}
-	if n := len(nodes); n%2 == 0 {
+	if n := len(s.nodes); n%2 == 0 {
 		all = append(all, finding{
 			problem:     fmt.Sprintf("there are %d masters", n),
 			consequence: fmt.Sprintf("They tolerate no more failures than %d would.", n-1),

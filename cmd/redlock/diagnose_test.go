@@ -24,7 +24,7 @@ func TestDiagnoseNodes_Warnings(t *testing.T) {
 		{anonymous, "n reports no run_id"}, {placeholder, "n reports no run_id"},
 		{unreported, "n reports no eviction policy"},
 	} {
-		found := diagnoseNodes([]redlock.NodeHealth{tt.of})
+		found := diagnoseNodes(&survey{nodes: []redlock.NodeHealth{tt.of}})
 		if tt.want == "" && len(found) > 0 || tt.want != "" && (len(found) != 1 || found[0].problem != tt.want || found[0].isFailure) {
 			t.Errorf("%+v, want %q", found, tt.want)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,13 +21,14 @@ const doctorLong = `Check the masters for problems that make locks unsafe or slo
 and remedy of each. The checks acquire and release a few temporary locks. Notes are
 informational and do not affect the exit code.
 
-With --wait, only wait until all masters vote, as between the steps of a rolling restart.
+With --wait, only wait until all masters vote, as between the steps of a rolling restart,
+and check that the next restart would not copy a long lock that was already released.
 
 Exit codes:
   0   no problems; with --wait, all masters vote
   1   warnings: locks work, but could be safer or faster
   2   failures: locks are unavailable or mutual exclusion is at risk; with --wait,
-      the timeout expired
+      the timeout expired, or a long lock is on only a minority of the masters
   64  invalid command line or master URL`
 
 // The exit codes of redlock doctor.
@@ -36,9 +36,6 @@ const (
 	exitWarnings = 1
 	exitFailures = 2
 )
-
-// votePollInterval is the time between health checks of doctor --wait.
-const votePollInterval = 500 * time.Millisecond
 
 // probePrefix begins the names of doctor's temporary locks.
 const probePrefix = "redlock-doctor-"
@@ -79,33 +76,6 @@ func newDoctorCommand() *cobra.Command {
 	return cmd
 }
 
-// awaitVoting blocks until all masters vote. It keeps the restart guard on, because a quarantine may not start until a
-// guarded client contacts the master.
-func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
-	client, err := o.openClient()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = client.Close() }()
-	ctx, cancel := context.WithTimeout(ctx, o.wait)
-	defer cancel()
-	problem := errors.New("no master has answered")
-	for ctx.Err() == nil {
-		nodes, _ := client.Health(ctx)
-		if i := slices.IndexFunc(nodes, func(h redlock.NodeHealth) bool { return !h.Votes() }); i >= 0 {
-			problem = fmt.Errorf("%s: %s", nodes[i].Node, formatVoting(nodes[i]))
-		} else if len(nodes) > 0 {
-			fmt.Fprintf(out, "All %d masters vote.\n", len(nodes))
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(votePollInterval):
-		}
-	}
-	return &exitError{code: exitFailures, err: fmt.Errorf("not all masters vote after %v: %w", o.wait, problem)}
-}
-
 // checkMasters prints all findings and notes. The error carries the exit code of the most severe finding.
 func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	client, err := c.openInspector()
@@ -113,13 +83,18 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	nodes, err := inspectMasters(ctx, client)
-	if nodes == nil {
-		return lockError(err, exitNotAcquired)
+	s := c.surveyMasters(ctx, client)
+	if s.nodes == nil {
+		return lockError(s.err, exitNotAcquired)
 	}
-	c.probePermissions(ctx, client, nodes)
-	findings := slices.Concat(diagnoseNodes(nodes), c.diagnoseSettings(nodes), c.diagnoseLeftovers(ctx, client))
-	if err != nil {
+	if s.unused { // no client has been refused yet, so a note describes the first pause
+		s.ignoreQuarantines()
+	}
+	outage := s.outage()
+	c.probePermissions(ctx, client, s.nodes)
+	leftovers, _ := c.diagnoseLeftovers(ctx, client, s.nodes) // the other checks report an unusable master
+	findings := slices.Concat(diagnoseNodes(&s), c.diagnoseSettings(s.nodes), leftovers)
+	if outage != nil {
 		findings = append(findings, finding{
 			isFailure:   true,
 			problem:     "too few masters vote",
@@ -127,23 +102,30 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 			advice:      "Resolve the problems reported for each master.",
 		})
 	}
-	worst := 0
+	worst := c.printFindings(out, findings)
+	c.printNotes(out, &s)
+	c.printNamespaces(ctx, out, s.nodes)
+	if worst > 0 {
+		return &exitError{code: worst}
+	}
+	fmt.Fprintf(out, "No problems found. Masters: %d\n", len(s.nodes))
+	return nil
+}
+
+// printFindings returns the exit code of the most severe finding.
+func (c *clientConfig) printFindings(out io.Writer, findings []finding) (worst int) {
 	for _, f := range findings {
 		severity := "warning"
 		worst = max(worst, exitWarnings)
 		if f.isFailure {
 			severity, worst = "FAILURE", exitFailures
 		}
-		advice := strings.ReplaceAll(f.advice, aclPlaceholder, aclAdvice(c.Prefix))
-		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, advice)
+		if f.advice == aclPlaceholder {
+			f.advice = aclAdvice(c.Prefix)
+		}
+		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, escape(f.problem), f.consequence, f.advice)
 	}
-	c.printNotes(out, nodes)
-	c.printNamespaces(ctx, out, nodes)
-	if worst > 0 {
-		return &exitError{code: worst}
-	}
-	fmt.Fprintf(out, "No problems found. Masters: %d\n", len(nodes))
-	return nil
+	return worst
 }
 
 // probePermissions exercises each kind of lock and pub/sub, and records the masters' errors in nodes.

@@ -71,7 +71,6 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 		{"a clock", "redis://" + fast.Addr, exitWarnings, "has a clock that differs"},
 		{"a long way", "redis://" + slow.Addr, exitWarnings, "takes 100ms or more to answer"},
 		{"replicas", "redis://" + watched.Addr, exitWarnings, "takes writes without its replicas"},
-		{"no persistence", redistest.URLs(redistest.Start(t, 1))[0], exitWarnings, "writes no append-only file"},
 	} {
 		t.Run(tt.what, func(t *testing.T) {
 			if user := users[tt.what]; user != "" {

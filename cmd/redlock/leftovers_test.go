@@ -3,31 +3,81 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
 )
 
+// Long locks return from a master's file after the others have released them. The user may not scan.
 func TestDoctor_NamesLongLockOnMinority(t *testing.T) {
-	t.Parallel()
-	servers := redistest.Start(t, 3)
-	nodes := redistest.URLs(servers)
-	servers[0].DB.Set(t.Context(), "lock:short", "holder", 50*time.Second)
-	servers[0].DB.Set(t.Context(), "lock:stale", "holder", time.Hour)
-	for _, s := range servers[:2] {
-		s.DB.Set(t.Context(), "lock:held", "holder", time.Hour)
+	servers, client := startMasters(t)
+	var urls []string
+	for _, s := range servers {
+		s.ACL(t, strings.TrimPrefix(minimalACL, "ACL SETUSER "))
+		urls = append(urls, "redis://locker:PASSWORD@"+s.Addr)
 	}
-	_, output := runDoctor(t, nodes...)
-	_, command, _ := strings.Cut(output, "Clear it first: redlock release ")
-	command, _, _ = strings.Cut(command, "\n")
-	if strings.Count(output, "the long lock") != 1 || !strings.HasSuffix(command, " -- 'stale'") {
-		t.Fatalf("want one warning, for the lock stale:\n%s", output)
+	t.Setenv(nodesVariable, strings.Join(urls, ","))
+	long := redlock.WithTTL(time.Hour)
+	mustAcquire(t, client.Mutex("held", long))
+	released := []*redlock.Lease{
+		mustAcquire(t, client.Mutex("short", redlock.WithTTL(50*time.Second))),
+		mustAcquire(t, client.Mutex("mutex", long)),
+		mustAcquire(t, client.Semaphore("semaphore", 2, long)),
+		mustAcquire(t, client.RWMutex("{a}reader", long).Reader()),
 	}
-	args := strings.Fields("release --yes " + strings.ReplaceAll(command, "'", ""))
-	start(t, nodes, args...).expectText(0, "")
-	if _, output := runDoctor(t, nodes...); strings.Contains(output, "the long lock") {
-		t.Errorf("after the advised command:\n%s", output)
+	awaitIndexed(t, servers, 4)
+	expectOutput(t, 0, "^All 3 masters vote.\n$", "doctor", "--wait", "30s")
+	restore := snapshot(t, servers[0])
+	for _, l := range released {
+		if err := l.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitIndexed(t, servers, 1)
+	restore()
+
+	const want = `(?s)"mutex" is on only 1 of 3 .*"semaphore" is on only 1 of 3 .*"{a}reader" is on only 1 of 3 `
+	expectOutput(t, exitWarnings, want, "doctor")
+	output := expectOutput(t, exitFailures, want+".*restart or add none", "doctor", "--wait", "30s")
+	if strings.Count(output, "the long lock") != 3 {
+		t.Errorf("want three warnings:\n%s", output)
+	}
+	for line := range strings.Lines(output) {
+		if _, args, ok := strings.Cut(line, "clear it: redlock release "); ok {
+			args := strings.Fields(strings.ReplaceAll(args, "'", ""))
+			expectOutput(t, 0, "lock is released", slices.Concat([]string{"release", "--yes"}, args)...)
+		}
+	}
+	expectOutput(t, 0, "^All 3 masters vote.\n$", "doctor", "--wait", "30s")
+}
+
+// awaitIndexed waits until each server has n long locks.
+func awaitIndexed(t *testing.T, servers []*redistest.Server, n int64) {
+	t.Helper()
+	for _, s := range servers {
+		redistest.Eventually(t, s.Addr+" has the long locks", func() bool {
+			return s.DB.ZCard(t.Context(), node.NewRestartGuard("lock", 0, 0).Index).Val() == n
+		})
+	}
+}
+
+// snapshot returns a function that restores the keys that s has now.
+func snapshot(t *testing.T, s *redistest.Server) (restore func()) {
+	t.Helper()
+	ctx := t.Context()
+	commands := s.DB.Pipeline()
+	for _, key := range s.Keys("*") {
+		commands.RestoreReplace(ctx, key, max(0, s.DB.PTTL(ctx, key).Val()), s.DB.Dump(ctx, key).Val())
+	}
+	return func() {
+		t.Helper()
+		if _, err := commands.Exec(ctx); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

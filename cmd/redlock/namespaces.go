@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// scanTimeout bounds each check of doctor that scans whole databases.
+	// scanTimeout bounds the search, which scans whole databases.
 	scanTimeout = 2 * time.Second
 	// maxNamespaces is the number of namespaces that the note names.
 	maxNamespaces = 10

@@ -30,7 +30,7 @@ func TestDoctor_NotesOtherNamespaces(t *testing.T) {
 		t.Errorf("the output lacks %q:\n%s", want, output)
 	}
 	server.ACL(t, "blind on >p allkeys allchannels allcommands -scan")
-	if code, output := runDoctor(t, "redis://blind:p@"+server.Addr); code == exitFailures || strings.Contains(output, "prefix") {
+	if code, output := runDoctor(t, "redis://blind:p@"+server.Addr+"/3"); code == exitFailures || strings.Contains(output, "prefix") {
 		t.Errorf("exit code %d without the permission:\n%s", code, output)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/redquorum/locks/redlock"
 )
@@ -24,17 +25,48 @@ const guardNote = `note: the restart guard is off
   A master that is restarted, flushed or replaced by a replica can grant a held lock again.
   Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to pause locking for that long instead.`
 
+// otherGuardNote is printed if the masters show the guard in use, but the settings do not turn it on.
+const otherGuardNote = `note: other clients use the restart guard on these masters, but these settings do not turn it on
+  All clients need it, including redlock run. Set REDLOCK_RESTART_GUARD=on, and REDLOCK_MAX_TTL to their WithMaxTTL.
+  If they have all stopped using it, set REDLOCK_RESTART_GUARD=off.`
+
+// firstUseNote is a format string that takes --max-ttl.
+const firstUseNote = `note: no client has used the restart guard on this master since it was last empty
+  The first one will be granted no lock for up to %v, because a new master looks like one that has lost its locks.
+  To take that pause ahead of a deployment, run redlock doctor --wait with these settings.
+`
+
+// volatileNote is a format string that takes the names of masters.
+const volatileNote = `note: no append-only file is written by %s
+  The restart guard makes that safe, but held leases are lost if a majority of the masters restarts at once.
+  To keep them, run CONFIG SET appendonly yes.
+`
+
 // printNotes prints the advice that does not affect the exit code of doctor.
-func (c *clientConfig) printNotes(out io.Writer, nodes []redlock.NodeHealth) {
-	for i := range nodes {
-		if major, _ := majorVersion(nodes[i]); major == 6 && c.masters[i].Sentinel != nil {
-			fmt.Fprintf(out, sentinelNote, escape(nodes[i].Node))
+func (c *clientConfig) printNotes(out io.Writer, s *survey) {
+	var volatile []string
+	for i := range s.nodes {
+		h := s.nodes[i]
+		if major, _ := majorVersion(h); major == 6 && c.masters[i].Sentinel != nil {
+			fmt.Fprintf(out, sentinelNote, escape(h.Node))
+		}
+		if isVolatile(h) && s.isProtected() {
+			volatile = append(volatile, escape(h.Node))
 		}
 	}
-	if !c.wantsRestartGuard() && !slices.ContainsFunc(nodes, func(h redlock.NodeHealth) bool { return h.Slotted }) {
+	switch {
+	case s.unused:
+		fmt.Fprintf(out, firstUseNote, c.MaxTTL)
+	case c.wantsRestartGuard(), s.isSlotted():
+	case s.guarded:
+		fmt.Fprintln(out, otherGuardNote)
+	default:
 		fmt.Fprintln(out, guardNote)
 	}
-	if mayBeShared(nodes) {
+	if len(volatile) > 0 {
+		fmt.Fprintf(out, volatileNote, strings.Join(volatile, ", "))
+	}
+	if mayBeShared(s.nodes) {
 		fmt.Fprintln(out, fenceNote)
 	}
 }

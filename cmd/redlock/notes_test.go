@@ -20,7 +20,7 @@ func TestPrintNotes_Redis6BehindSentinel(t *testing.T) {
 		nodes := []redlock.NodeHealth{{Node: "direct", Version: version}, {Node: "monitored", Version: version}}
 		var out strings.Builder
 		c := clientConfig{Settings: env.Settings{RestartGuard: env.On}, masters: masters}
-		c.printNotes(&out, nodes)
+		c.printNotes(&out, &survey{nodes: nodes})
 		if got, _, _ := strings.Cut(out.String(), "\n"); got != want {
 			t.Errorf("version %q: first line is %q, want %q", version, got, want)
 		}
@@ -35,7 +35,7 @@ func TestPrintNotes_RecommendsGuard(t *testing.T) {
 	}{{env.Auto, false, true}, {env.On, false, false}, {env.Auto, true, false}} {
 		c := clientConfig{Settings: env.Settings{URLs: []string{"a"}, RestartGuard: tt.guard}}
 		var out strings.Builder
-		c.printNotes(&out, []redlock.NodeHealth{{Slotted: tt.slotted}})
+		c.printNotes(&out, &survey{nodes: []redlock.NodeHealth{{Slotted: tt.slotted}}})
 		if strings.Contains(out.String(), guardNote) != tt.want {
 			t.Errorf("%+v:\n%s", tt, out.String())
 		}

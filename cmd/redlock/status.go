@@ -165,8 +165,8 @@ func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
 
 // showNodes prints the health of each master.
 func (o *statusOptions) showNodes(ctx context.Context, out io.Writer, client *redlock.Client) error {
-	all, err := inspectMasters(ctx, client)
-	err = lockError(err, exitNotAcquired)
+	s := o.surveyMasters(ctx, client)
+	all, err := s.nodes, lockError(s.outage(), exitNotAcquired)
 	if all == nil {
 		return err
 	}

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/redlock"
+)
+
+// votePollInterval is the time between health checks of doctor --wait.
+const votePollInterval = 500 * time.Millisecond
+
+// passiveWaitNote explains the limit of --wait without the restart guard.
+const passiveWaitNote = `note: these settings do not turn the restart guard on, so doctor can neither start nor end a quarantine
+  If your clients use the guard, add --restart-guard on and their --max-ttl. Otherwise add --restart-guard off.`
+
+// awaitVoting blocks until all masters vote, and fails if a further restart would spread a leftover lock.
+func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
+	client, err := o.openWaitClient()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	if o.RestartGuard == env.Auto && !o.wantsRestartGuard() {
+		defer fmt.Fprintln(out, passiveWaitNote)
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.wait)
+	defer cancel()
+	var suspects []finding
+	for {
+		leftovers, err := o.checkVoting(ctx, client)
+		switch {
+		case err == nil && len(leftovers) == 0:
+			fmt.Fprintf(out, "All %d masters vote.\n", len(o.masters))
+			return nil
+		case slices.ContainsFunc(leftovers, func(f finding) bool { return slices.Contains(suspects, f) }):
+			// Seen twice, it is not merely being acquired or released.
+			o.printFindings(out, leftovers)
+			return &exitError{code: exitFailures, err: errLeftover}
+		case err == nil:
+			err = errLeftover
+		default:
+			err = fmt.Errorf("not all masters vote after %v: %w", o.wait, err)
+		}
+		suspects = leftovers
+		select {
+		case <-ctx.Done():
+			o.printFindings(out, leftovers)
+			return &exitError{code: exitFailures, err: err}
+		case <-time.After(votePollInterval):
+		}
+	}
+}
+
+var errLeftover = errors.New("all masters vote, but restart or add none while a long lock is on a minority of them")
+
+// openWaitClient keeps the restart guard on if the settings ask for it, because a quarantine may not start until a
+// guarded client contacts the master. Otherwise the clients' WithMaxTTL is unknown, and no guess must be recorded.
+func (o *doctorOptions) openWaitClient() (*redlock.Client, error) {
+	if o.wantsRestartGuard() {
+		return o.openClient()
+	}
+	return o.openInspector()
+}
+
+// checkVoting returns the leftover locks if all masters vote, and otherwise the problem of the first that does not.
+func (o *doctorOptions) checkVoting(ctx context.Context, client *redlock.Client) ([]finding, error) {
+	s := o.surveyMasters(ctx, client)
+	if s.nodes == nil {
+		return nil, errors.New("no master has answered")
+	}
+	if i := slices.IndexFunc(s.nodes, func(h redlock.NodeHealth) bool { return !h.Votes() }); i >= 0 {
+		return nil, fmt.Errorf("%s: %s", s.nodes[i].Node, formatVoting(s.nodes[i]))
+	}
+	return o.diagnoseLeftovers(ctx, client, s.nodes)
+}

@@ -25,6 +25,7 @@ const (
 	Probe                    // report server information
 	ListLong                 // return a page of the index of long locks
 	CopyLong                 // store copies of the long locks of another node
+	Roster                   // identify the server and list the cards of its clients, optionally after storing one
 )
 
 // String returns the name of the operation.
@@ -33,7 +34,7 @@ func (k Kind) String() string { return nameOf(k, kindNames, "unknown operation")
 var kindNames = []string{
 	Acquire: "acquire", Raise: "raise", Extend: "extend", Repair: "repair", Release: "release", Verify: "verify",
 	Enqueue: "join", Renew: "renew", Dequeue: "leave", Inspect: "inspect", Check: "check", Probe: "probe",
-	ListLong: "list", CopyLong: "copy",
+	ListLong: "list", CopyLong: "copy", Roster: "roster",
 }
 
 // nameOf returns names[value], or unknown if there is no such name.
@@ -122,7 +123,7 @@ type Op struct {
 	// MinHold is how long the Release of a Mutex keeps the locks without a holder. If it is 0, they are deleted.
 	MinHold time.Duration
 
-	// Guard keeps quarantined nodes from granting an Acquire. It may be nil, except for Check and Probe.
+	// Guard keeps quarantined nodes from granting an Acquire. It may be nil, except for Check, Probe and Roster.
 	Guard *RestartGuard
 	// Lifetime is how long an Acquire, Extend or Repair with a Guard can keep the lock on the node: the greater of its
 	// TTL and its minimum hold, ignoring either if it is long.
@@ -137,6 +138,9 @@ type Op struct {
 	Page *Page
 	// Destination is the record that the node must have for a CopyLong to succeed.
 	Destination Record
+
+	// Card is what a Roster stores. If it is nil, the Roster only reads.
+	Card *Card
 
 	// Rollback marks the Release of a refused attempt. For a mutex, it wakes only waiters that it may have blocked.
 	Rollback bool

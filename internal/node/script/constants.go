@@ -73,6 +73,10 @@ var constants = map[string]any{
 	"COPYING_TTL":        time.Second.Milliseconds(),     // see long/copy.lua
 	"COPY_TOMBSTONE_TTL": time.Minute.Milliseconds(),     // of RECORD:released: see long/index.lua
 
+	"ROSTER_TTL":   25 * time.Hour.Milliseconds(), // so that doctor lists nightly jobs
+	"ROSTER_SIZE":  64,                            // cards
+	"MAX_CARD_LEN": node.MaxCardLen,
+
 	// These make the cost of a script independent of the length of the wait queue.
 	"MAX_WOKEN":   8,  // waiters that are notified of a free mutex
 	"MAX_SKIPPED": 16, // tickets that are skipped in search of them

@@ -1,0 +1,111 @@
+// Package roster finds clients that share a master and a key prefix, but not enough masters to exclude each other.
+//
+// A client that uses locks stores a [Card] on its masters. Clients with the same configuration share one, so the roster
+// does not grow with the fleet. A master whose identity is in doubt counts as shared, so that faults cause no alarm.
+package roster
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+)
+
+const (
+	// Interval is the minimum time between two announcements of a client.
+	Interval = 20 * time.Second
+	// liveFor is how long a card counts as that of a live client. Changes of masters must be at least that far apart.
+	liveFor = time.Minute
+)
+
+// Entry is a card as one client sees it. Its strings are untrusted.
+type Entry struct {
+	Card
+	Age      time.Duration
+	FoundOn  []int // the indexes of the reader's masters that store it
+	Disjoint bool  // a majority of its masters can be disjoint from a majority of the reader's
+}
+
+// Live reports whether a client with this configuration has used locks within the last minute.
+func (e *Entry) Live() bool { return e.Age < liveFor }
+
+// Mismatch reports whether e belongs to a live client that can hold the same lock as the reader.
+func (e *Entry) Mismatch() bool { return e.Disjoint && e.Live() }
+
+// Merge returns the valid cards in the masters' replies to a [node.Roster], newest first.
+func Merge(replies []node.Vote) []*Entry {
+	var all []*Entry
+	byID := map[string]*Entry{}
+	for i, v := range replies {
+		if v.Server == nil {
+			continue
+		}
+		for _, stored := range v.Server.Cards {
+			id, card, ok := decode(stored.Text)
+			if !ok {
+				continue
+			}
+			e, age := byID[id], max(0, v.Server.Time.Sub(stored.Time))
+			if e == nil {
+				e = &Entry{Card: card, Age: age}
+				byID[id], all = e, append(all, e)
+			} else if age < e.Age {
+				e.Card, e.Age = card, age
+			}
+			e.FoundOn = append(e.FoundOn, i)
+		}
+	}
+	for _, e := range all {
+		e.Disjoint = !majoritiesIntersect(len(replies), len(e.Servers), e.maxShared(replies))
+	}
+	slices.SortStableFunc(all, func(a, b *Entry) int { return cmp.Compare(a.Age, b.Age) })
+	return all
+}
+
+// Distinct drops the entries that differ from a newer one only in the IDs of the masters, as they do after a restart.
+func Distinct(newestFirst []*Entry) (distinct []*Entry) {
+	for _, e := range newestFirst {
+		supersedes := func(newer *Entry) bool {
+			return slices.Equal(newer.Nodes, e.Nodes) && newer.MaxTTL == e.MaxTTL && newer.Version == e.Version &&
+				(newer.Disjoint || !e.Disjoint)
+		}
+		if !slices.ContainsFunc(distinct, supersedes) {
+			distinct = append(distinct, e)
+		}
+	}
+	return distinct
+}
+
+// maxShared returns how many masters the writer of e and the reader have in common, at most.
+func (e *Entry) maxShared(replies []node.Vote) (shared int) {
+	theirs := slices.Concat(e.Servers...)
+	for i, v := range replies {
+		ids := identities(v.Server)
+		listed := slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(theirs, id) })
+		if listed || ids == nil || slices.Contains(e.FoundOn, i) || minUptime(v.Server) <= e.Age { // it may have restarted
+			shared++
+		}
+	}
+	for _, ids := range e.Servers {
+		if len(ids) == 0 { // the writer could not identify it, so it may be any of the reader's
+			shared++
+		}
+	}
+	return min(shared, len(replies), len(e.Servers))
+}
+
+// minUptime returns how long the server has been running, at least.
+func minUptime(s *node.Server) time.Duration {
+	seconds, _ := strconv.Atoi(s.Info["uptime_in_seconds"])
+	return time.Duration(seconds-1) * time.Second // Redis counts whole seconds, which can be one too many
+}
+
+// majoritiesIntersect reports whether every majority of n masters intersects every majority of m masters, if the two
+// lists have shared masters in common. Each majority can use all unshared masters, and needs shared ones for the rest.
+func majoritiesIntersect(n, m, shared int) bool {
+	needed := func(masters int) int { return max(0, quorum.Size(masters)-(masters-shared)) }
+	return needed(n)+needed(m) > shared
+}

@@ -76,7 +76,12 @@ func (s *leaseScope) isAttached(ctx context.Context) bool {
 	return ctx.Done() != nil && derived.Equal(own) && derived.Location() == own.Location()
 }
 
-// ownLeases returns the valid leases in ctx that are not released while the caller waits: see [ErrWouldDeadlock].
+// ownLeases returns the valid leases in ctx that cannot be released while the caller waits: see [ErrWouldDeadlock].
+//
+// Do releases its lease when its function returns, so the question is whether that function waits for the caller. It
+// does if the caller runs on its goroutine. It is assumed to if the caller's context is still attached to the
+// function's, as with an errgroup. A goroutine that has detached its context may outlive the function, and can then get
+// the lock. The loop asks this for each enclosing Do, from the innermost outwards.
 func ownLeases(ctx context.Context) (leases []*Lease) {
 	s := scopeOf(ctx)
 	if s == nil {
@@ -85,7 +90,7 @@ func ownLeases(ctx context.Context) (leases []*Lease) {
 	caller := goroutineID()
 	for own := s.isAttached(ctx); s != nil; own, s = own && s.attached, s.outer {
 		if own = own || s.goroutine == caller; own {
-			caller = cmp.Or(s.goroutine, caller) // that function waits for the caller
+			caller = cmp.Or(s.goroutine, caller) // whoever waits for that function also waits for the caller
 			if s.lease.Validity() > 0 {
 				leases = append(leases, s.lease)
 			}

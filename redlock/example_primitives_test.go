@@ -123,6 +123,36 @@ func ExampleWithLockLabel() {
 	// Prints: being edited by user 17
 }
 
+// Learn the leader's address, to forward requests to it.
+func ExampleMutex_Watch() {
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+	ctx := context.Background()
+
+	lease, err := client.Mutex("coordinator", redlock.WithLockLabel("10.0.0.1:8080")).Acquire(ctx) // on the leader
+	if err != nil {
+		panic(err)
+	}
+	for leader, err := range client.Mutex("coordinator").Watch(ctx) { // on a follower
+		switch {
+		case err != nil:
+			panic(err) // a service would log it and continue
+		case leader == nil:
+			fmt.Println("nobody leads")
+			return
+		default:
+			fmt.Println(leader.Label, "leads")
+			_ = lease.Release(ctx)
+		}
+	}
+	// Prints:
+	// 10.0.0.1:8080 leads
+	// nobody leads
+}
+
 func ExampleWrapKey() {
 	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
 	if err != nil {

@@ -48,6 +48,11 @@ type Holder struct {
 	Since    time.Time     // when it began to acquire, by its own clock; zero if not known, as with other libraries
 	TTL      time.Duration // until it loses the lock if it does not extend it; negative: never
 	Nodes    int           // on how many masters it has the lock
+
+	// Token is the fencing token of the holder of a mutex or group, or 0 if no majority of the masters shows one. It can
+	// still rise until the holder's acquire returns. It is 0 for other kinds of locks and for other libraries. In a
+	// NodeStatus, it is that master's view.
+	Token fencing.Token
 }
 
 // NodeStatus is one master's view of a lock.
@@ -80,7 +85,7 @@ func (ls *lockSpec) statusOf(votes []node.Vote) *Status {
 			continue
 		}
 		s.Waiting, s.Token = max(s.Waiting, v.View.Waiting), max(s.Token, fencing.Token(v.View.Number))
-		s.Nodes[i].Holders = ls.holders(v.View.Holds)
+		s.Nodes[i].Holders = ls.holders(v.View)
 		for _, h := range s.Nodes[i].Holders {
 			sightings[h.ID] = append(sightings[h.ID], h)
 		}
@@ -121,13 +126,15 @@ func (ls *lockSpec) broadcast(ctx context.Context, op *node.Op) ([]node.Vote, er
 }
 
 // holders converts one master's holds, merging those of a holder that has several names of a group.
-func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
-	for _, hold := range holds {
+func (ls *lockSpec) holders(view *node.View) (public []Holder) {
+	indexOf := make(map[string]int, len(view.Holds)) // in public, by ID
+	for _, hold := range view.Holds {
 		id := node.PublicID(hold.Holder)
-		i := slices.IndexFunc(public, func(h Holder) bool { return h.ID == id })
-		if i < 0 {
+		i, found := indexOf[id]
+		if !found {
 			holder, released := strings.CutPrefix(hold.Holder, node.ReleasedPrefix)
 			i = len(public)
+			indexOf[id] = i
 			public = append(public, Holder{
 				ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer,
 				Released: released, Nodes: 1,
@@ -138,6 +145,10 @@ func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 		if h.TTL = max(h.TTL, hold.TTL); hold.TTL < 0 {
 			h.TTL = hold.TTL
 		}
+		// Nobody else draws from the counters of names that h holds. Other libraries do not draw from them at all.
+		if ls.primitive == node.Mutex && len(h.Names) == len(ls.names) && !h.Since.IsZero() {
+			h.Token = fencing.Token(view.Number)
+		}
 	}
 	return public
 }
@@ -145,7 +156,7 @@ func (ls *lockSpec) holders(holds []node.Hold) (public []Holder) {
 // mergeHolders merges the views that some of n masters have of one holder.
 func mergeHolders(seen []Holder, n int) Holder {
 	h := seen[0]
-	h.Nodes = len(seen)
+	h.Nodes, h.Names, h.Token = len(seen), nil, agreedToken(seen, n)
 	ends := make([]time.Duration, n) // 0 for masters where it does not have the lock
 	for i := range seen {
 		if ends[i] = seen[i].TTL; ends[i] < 0 {
@@ -159,6 +170,18 @@ func mergeHolders(seen []Holder, n int) Holder {
 	slices.Sort(h.Names)
 	h.Names = slices.Compact(h.Names)
 	return h
+}
+
+// agreedToken returns the token that a majority of n masters shows for a holder, or 0. A majority stores the token of a
+// lease before the acquire returns, while failed attempts may have raised the counters of the others.
+func agreedToken(seen []Holder, n int) fencing.Token {
+	votes := map[fencing.Token]int{}
+	for _, h := range seen {
+		if votes[h.Token]++; votes[h.Token] == quorum.Size(n) {
+			return h.Token
+		}
+	}
+	return 0
 }
 
 // holderStartTime returns the timestamp in a UUIDv7 holder ID, or zero for an ID in another format.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -52,7 +53,11 @@ func TestInspect_ReportsHolders(t *testing.T) {
 			for i, h := range s.Holders {
 				// IDs are monotonic, but the clock restarts in each bubble.
 				since, ttl := began.Add(time.Duration(i)*time.Second), ttl-time.Duration(tt.holds-i)*time.Second
-				if h.Label != "web-3" || h.Since.Before(since) || h.TTL != ttl || h.Nodes != 3 ||
+				var token fencing.Token
+				if tt.what == "mutex" || tt.what == "group" {
+					token = leases[i].Token()
+				}
+				if h.Label != "web-3" || h.Token != token || h.Since.Before(since) || h.TTL != ttl || h.Nodes != 3 ||
 					h.Writes != tt.writes || fmt.Sprint(h.Names) != tt.names {
 					t.Errorf("%s: holder %+v, since %v, want %v, TTL %v", tt.what, h, h.Since, since, ttl)
 				}
@@ -89,6 +94,26 @@ func TestInspect_ReportsState(t *testing.T) {
 		s := inspect(t, c.Mutex("b"))
 		if h := s.Holders[0]; s.State != redlock.StatePartial || h.TTL >= 0 || h.Label != "" || !h.Since.IsZero() {
 			t.Errorf("%+v", s)
+		}
+	})
+}
+
+// The counters may be those of another name of the group, or of an earlier holder.
+func TestInspect_OmitsTokenOfOthers(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex("a"))
+		time.Sleep(time.Second)
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("b")))
+		locktest.Settle()
+		if h := inspect(t, c.Group([]string{"a", "b"})).Holders[0]; h.Token != 0 {
+			t.Errorf("part of a group: %+v", h)
+		}
+		for _, n := range cl.Nodes {
+			n.Set(locktest.Keys(t, "b").Lock, "foreign")
+		}
+		if h := inspect(t, c.Mutex("b")).Holders[0]; h.Token != 0 {
+			t.Errorf("another library: %+v", h)
 		}
 	})
 }

@@ -1,10 +1,11 @@
 // Command leader plans the work of a fleet on one of its hosts. Start it on every host. If the leader stops, another
-// host takes over.
+// host takes over. Every host learns the address of the leader, as it would need to forward requests.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -22,6 +23,8 @@ func main() {
 }
 
 func run() error {
+	address := flag.String("addr", "localhost:8080", "the address at which the other hosts reach this one")
+	flag.Parse()
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	client, err := redlock.OpenEnv()
@@ -30,7 +33,23 @@ func run() error {
 	}
 	defer client.Close()
 
-	return redlock.Lead(ctx, client.Mutex("planner"), plan)
+	planner := client.Mutex("planner", redlock.WithLockLabel(*address))
+	go follow(ctx, planner)
+	return redlock.Lead(ctx, planner, plan)
+}
+
+// follow prints each change of the leader.
+func follow(ctx context.Context, planner *redlock.Mutex) {
+	for leader, err := range planner.Watch(ctx) {
+		switch {
+		case err != nil: // an outage, or the last value before the loop ends
+			fmt.Println("the leader is unknown:", err)
+		case leader == nil:
+			fmt.Println("nobody leads")
+		default:
+			fmt.Println(leader.Label, "leads with token", leader.Token)
+		}
+	}
 }
 
 // plan runs while this host leads. It may be called again later.

@@ -73,6 +73,15 @@ func TestModel_PageMatchesCode(t *testing.T) {
 	}
 }
 
+func TestModel_PageListsFaultsThatBreakIt(t *testing.T) {
+	page := readAll(t, "docs/model.md")
+	for _, c := range ruleCase.FindAllStringSubmatch(readAll(t, "spec/run"), -1) {
+		if fault := strings.Fields(c[0])[4]; c[2] == "NONE" && !strings.Contains(page, "| `"+fault+"` |") {
+			t.Errorf("%s fails with all rules on, but the page does not list it", fault)
+		}
+	}
+}
+
 // wantScripts checks that each name is a script, or a function in the script that follows it.
 func wantScripts(t *testing.T, rule string, names []string) {
 	t.Helper()

@@ -65,3 +65,15 @@ func TestFailover_ExtensionExcludesLateGrant(t *testing.T) {
 		})
 	}
 }
+
+// The only master's successor has nobody to ask, and the lock that the replaced one grants last has the longest TTL.
+func TestFailover_FallbackCoversLateGrant(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+		old, replica := cl.Nodes[0], cl.Nodes[1]
+		late, rival := sentinelClient(t, old), sentinelClient(t, replica)
+		promote(t, replica, rival)
+		time.Sleep(failoverLag - ms)
+		l := locktest.Acquire(t, late.Mutex("a", redlock.WithTTL(time.Minute)))
+		locktest.WantExclusive(t, l, rival, 500*ms)
+	})
+}

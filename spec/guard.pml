@@ -24,17 +24,22 @@ mtype = {
 	ABSTAIN, CONFIRM, SAME_PROCESS, REAL_LOCK,                          /* rounds in flight */
 	COPY, PASS_ON, COPY_COUNTS, PROLONG, TOMBSTONE,                     /* long locks */
 	TWO_CLOCKS, BEHIND,                                                 /* clocks */
+	LAG_WAIT, LAG_ABSTAIN, LAG_FALLBACK,                                /* failovers */
+	LENGTHEN,                                                           /* clients that differ in WithMaxTTL */
 	NEVER_NEW                                                           /* see lone.pml */
 }
 
 /* The values of KINDS: every round asks for a TTL within WithMaxTTL, for a longer one, or for either. */
 mtype = { SHORT, LONG, ANY }
 
-/* The values of FAULT. The last two are documented limits of the guard, and break I1. */
+/* The values of FAULT. Those that begin with LATE are documented limits of the guard, and break I1. */
 mtype = {
-	CLOCK_STEP, /* a master boots with its clock behind, which is set before the master extends a lock */
-	LATE_STEP,  /* the same, but the clock may be set afterwards */
-	LATE_REPAIR /* a repair in doubt arrives between a master's grant and its confirmation */
+	FAILOVER,    /* a replica replaces a master, which keeps granting locks for a while */
+	SHORT_WAIT,  /* a third client with too short a WithMaxTTL detects each loss, and another arrives during that wait */
+	LATE_CLIENT, /* the same, but the other client may arrive afterwards */
+	CLOCK_STEP,  /* a master boots with its clock behind, which is set before the master extends a lock */
+	LATE_STEP,   /* the same, but the clock may be set afterwards */
+	LATE_REPAIR  /* a repair in doubt arrives between a master's grant and its confirmation */
 }
 
 #define HOLDER 0
@@ -49,10 +54,14 @@ typedef Master {
 	byte quarantine[2]; /* how long it must not vote, as far as the resolver has learned */
 	byte incoming[2];   /* a copy that the resolver has read elsewhere, and not yet stored here */
 	byte lost[2];       /* how long a lock can last that was granted before the loss */
+	byte oldLock[2];    /* the lock on the server that it has replaced */
 	byte unasked;       /* the masters that the resolver has yet to ask */
 	bool unresolved;    /* it has lost data, and the end of its quarantine is not yet known */
 	bool firstSecond;   /* the loss is less than a second (MaxRoundSpan) old */
 	bool clockBehind;   /* its clock is going to jump forward */
+	bool oldAlive;      /* the server that it has replaced still grants locks */
+	bool shortWait;     /* its record has a WithMaxTTL that is shorter than the TTLs of the holder and the rival */
+	bool unnoticed;     /* only the client with that setting has reached it since the loss */
 }
 
 mtype = { idle, acquire, extension, confirmation, release }
@@ -64,7 +73,7 @@ typedef Client {
 	bool slow;       /* the round has lasted over a second */
 	byte lostDuring; /* the masters that have lost data during the round, until it is slow */
 	byte votes;      /* the masters that have granted the round */
-	byte confirmers; /* the masters that may confirm it */
+	byte confirmers; /* the servers that may confirm it */
 }
 
 Master masters[3];
@@ -87,9 +96,13 @@ mtype = { Holder, Rival }
  * Rule ABSTAIN: in its first second after a loss, a master does not count in extensions. The rival may still count a
  * grant that the master has lost, and a repair may have put the holder's lock in its place.
  *
- * The second line is no rule, but the assumption that a master's clock does not jump after it has extended a lock.
+ * Rule LAG_ABSTAIN: after a failover, that second begins only when the old server has stopped. Until then, the holder's
+ * lock can expire there, and the rival can get it.
+ *
+ * The last line is no rule, but the assumption that a master's clock does not jump after it has extended a lock.
  */
 #define MAY_COUNT (!(RULE(ABSTAIN) && me.firstSecond) && \
+	!(RULE(LAG_ABSTAIN) && me.oldAlive) && \
 	(!me.clockBehind || FAULT == LATE_STEP))
 
 /* The client's round is of this kind, and running its request here would change something. */
@@ -157,14 +170,18 @@ inline erase(c) {
 	me.lock[c] = GONE; me.copy[c] = GONE; me.horizon[c] = GONE; me.index[c] = GONE; me.quarantine[c] = GONE
 }
 
-inline forget(c) {
-	erase(c);
-	me.incoming[c] = GONE; /* the record changes, which voids what a resolver has learned so far */
+/* noteLoss records that every grant to the client so far may be lost. */
+inline noteLoss(c) {
 	me.lost[c] = (IN_ROUND(c) -> ROUND : (clients[c].holds -> LEASE : GONE));
 	if
 	:: IN_ROUND(c) && !clients[c].slow -> ADD(clients[c].lostDuring, ME)
 	:: else
 	fi
+}
+
+inline forget(c) {
+	erase(c); noteLoss(c);
+	me.incoming[c] = GONE /* the record changes, which voids what a resolver has learned so far */
 }
 
 inline restart() {
@@ -189,10 +206,67 @@ inline loseData() {
 	losses++;
 	forget(HOLDER); forget(RIVAL);
 	me.unresolved = true; me.firstSecond = true; me.unasked = ALL_MASTERS & ~ONLY(ME);
+	me.shortWait = (FAULT == SHORT_WAIT || FAULT == LATE_CLIENT); me.unnoticed = me.shortWait
+}
+
+inline flushOrRestart() {
+	loseData();
 	if
 	:: printf("%c is flushed\n", LETTER(ME))
 	:: restart()
 	fi
+}
+
+/* ---- A failover: the old server and the new one are both alive ---- */
+
+/*
+ * Each request may reach either server, and the reply counts as the master's vote. The old one has no quarantine, and
+ * no resolver asks it. It stops within the guard's lag, which is longer than a second.
+ */
+#define OLD (ME + 3) /* the old server, in a set */
+
+#define MAY_FAIL_OVER (FAULT == FAILOVER && !me.oldAlive && !QUARANTINED(ME))
+
+inline leaveOnOld(c) {
+	me.oldLock[c] = me.lock[c];
+	if
+	:: HAS(clients[c].confirmers, ME) -> REMOVE(clients[c].confirmers, ME); ADD(clients[c].confirmers, OLD)
+	:: else
+	fi
+}
+
+inline failOver() {
+	leaveOnOld(HOLDER); leaveOnOld(RIVAL);
+	loseData();
+	me.oldAlive = true;
+	printf("%c fails over\n", LETTER(ME));
+	if
+	:: true /* the replica lacks the locks */
+	:: me.oldLock[HOLDER] -> me.lock[HOLDER] = BRIEF; printf("  to a replica with Holder's lock\n")
+	fi
+}
+
+#define OLD_GRANTS(c) (me.oldAlive && ( \
+	clients[c].round == acquire && !me.oldLock[1 - c] || \
+	clients[c].round == extension && me.oldLock[c] || \
+	clients[c].round == confirmation && me.oldLock[c] && HAS(clients[c].confirmers, OLD)))
+
+inline grantOnOld(c) {
+	me.oldLock[c] = ROUND;
+	ADD(clients[c].votes, ME);
+	ADD(clients[c].confirmers, OLD);
+	printf("the old %c grants %e's %e\n", LETTER(ME), NAME(c), clients[c].round)
+}
+
+#define OLD_ACCEPTS_REPAIR (me.oldAlive && holder.holds && !me.oldLock[HOLDER] && !me.oldLock[RIVAL])
+
+/* The guard dates the loss from this moment, at the earliest. */
+inline stopOld() {
+	me.oldAlive = false; me.oldLock[HOLDER] = GONE; me.oldLock[RIVAL] = GONE;
+	REMOVE(holder.confirmers, OLD); REMOVE(rival.confirmers, OLD);
+	noteLoss(HOLDER); noteLoss(RIVAL);
+	me.firstSecond = true;
+	printf("the old %c stops\n", LETTER(ME))
 }
 
 /* ---- Time passes ---- */
@@ -231,6 +305,9 @@ inline setClock() {
  * Rule WAIT: the other masters are not asked in the first second. A round that this master has granted may not have
  * reached them yet. If it reaches them after that second, it is slow, and needs confirmation.
  *
+ * Rule LAG_WAIT: after a failover, that second begins only when the old server has stopped. Until then, it can grant
+ * rounds that begin after the others have replied.
+ *
  * Rule BEHIND: their replies do not resolve the quarantine of a master whose clock is behind. The master measures a
  * resolved quarantine alone, so setting its clock would end it.
  *
@@ -238,6 +315,7 @@ inline setClock() {
  */
 #define MAY_ASK(m) (HAS(me.unasked, m) && \
 	!(RULE(WAIT) && me.firstSecond) && \
+	!(RULE(LAG_WAIT) && me.oldAlive) && \
 	!(RULE(BEHIND) && me.clockBehind) && \
 	!(RULE(INFORMED) && masters[m].unresolved))
 
@@ -272,10 +350,26 @@ inline ask(m) {
 /*
  * Rule FALLBACK: without these replies, the quarantine lasts WithMaxTTL, which outlasts every short lock from before
  * the loss. The model assumes that a clock is set within that time. It also lets this wait outlast long locks, for
- * which the library instead assumes that a master with the lock replies: see "Witness" in docs/guarantees.md.
+ * which the library instead assumes that a master with the lock replies: see "Witness" in docs/algorithm.md.
+ *
+ * Rule LAG_FALLBACK: after a failover, this wait begins only when the old server has stopped.
  */
 #define WAITED_MAX_TTL (!me.firstSecond && !me.clockBehind && \
-	!(RULE(FALLBACK) && (me.lost[HOLDER] || me.lost[RIVAL])))
+	!(RULE(LAG_FALLBACK) && me.oldAlive) && \
+	!(RULE(FALLBACK) && !SHORT_WAIT_ENDS && (me.lost[HOLDER] || me.lost[RIVAL])))
+
+/* A wait that is too short ends regardless of the lost locks. */
+#define SHORT_WAIT_ENDS (me.shortWait && (!me.unnoticed || FAULT == LATE_CLIENT))
+
+/* Rule LENGTHEN: a client that finds an unresolved quarantine raises the WithMaxTTL in the record to its own. */
+inline notice() {
+	me.unnoticed = false;
+	if
+	:: RULE(LENGTHEN) -> me.shortWait = false
+	:: else
+	fi;
+	printf("a client with the longer WithMaxTTL finds %c's quarantine\n", LETTER(ME))
+}
 
 /* lone.pml has its own condition. */
 #ifndef MAY_SKIP_FALLBACK
@@ -299,7 +393,7 @@ inline resolve() {
 	:: else
 	fi;
 	storeCopy(HOLDER); storeCopy(RIVAL);
-	me.unresolved = false; me.unasked = EMPTY;
+	me.unresolved = false; me.unasked = EMPTY; me.shortWait = false; me.unnoticed = false;
 	printf("%c's quarantine is resolved\n", LETTER(ME))
 }
 
@@ -313,13 +407,21 @@ active [MASTERS] proctype master() {
 	:: d_step { ACCEPTS_REPAIR -> me.lock[HOLDER] = BRIEF; printf("%c gets a repair of Holder's lock\n", LETTER(ME)) }
 	:: d_step { holder.round == release && !HAS_RELEASED -> releaseLock() }
 
-	:: atomic { MAY_LOSE_DATA && holder.round != release -> loseData() }
+	:: atomic { MAY_LOSE_DATA && holder.round != release -> flushOrRestart() }
+	:: atomic { MAY_LOSE_DATA && holder.round != release && MAY_FAIL_OVER -> failOver() }
+
+	:: d_step { OLD_GRANTS(HOLDER) -> grantOnOld(HOLDER) }
+	:: d_step { OLD_GRANTS(RIVAL)  -> grantOnOld(RIVAL) }
+	:: d_step { OLD_ACCEPTS_REPAIR -> me.oldLock[HOLDER] = BRIEF; printf("the old %c gets a repair\n", LETTER(ME)) }
+	:: d_step { me.oldLock[HOLDER] == BRIEF -> me.oldLock[HOLDER] = GONE; printf("the old %c's lock expires\n", LETTER(ME)) }
+	:: d_step { me.oldAlive && !me.firstSecond -> stopOld() }
 
 	:: d_step { me.lock[HOLDER] == BRIEF -> me.lock[HOLDER] = GONE; printf("%c's lock expires\n", LETTER(ME)) }
 	:: d_step { me.copy[HOLDER] == BRIEF -> me.copy[HOLDER] = GONE; printf("%c's copy expires\n", LETTER(ME)) }
 	:: d_step { me.firstSecond -> endFirstSecond() }
 	:: d_step { me.clockBehind -> setClock() }
 
+	:: d_step { me.unnoticed -> notice() }
 	:: d_step { MAY_ASK(OTHER(1)) -> ask(OTHER(1)) }
 	:: d_step { MAY_ASK(OTHER(2)) -> ask(OTHER(2)) }
 	:: d_step { me.unresolved && (MAY_SKIP_FALLBACK || WAITED_MAX_TTL) -> resolve() }
@@ -362,6 +464,7 @@ inline startConfirmation(c) {
 
 inline remeasure(m, won) {
 	REMEASURE(masters[m].lock[HOLDER], won);
+	REMEASURE(masters[m].oldLock[HOLDER], won);
 	REMEASURE(masters[m].copy[HOLDER], won);
 	REMEASURE(masters[m].index[HOLDER], won);
 	REMEASURE(masters[m].incoming[HOLDER], won);

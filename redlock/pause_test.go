@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -41,5 +42,56 @@ func TestQuarantine_OutageNamesRestartGuard(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// Every master loses the lock. A client with a shorter WithMaxTTL detects that, and stays to resolve the quarantine.
+// Another, with the holder's setting, makes a single call and leaves.
+func TestQuarantine_LastsForLongestMaxTTL(t *testing.T) {
+	const short, long = 3 * time.Second, 15 * time.Second
+	for _, masters := range []int{1, 2, 3} {
+		for how, lose := range locktest.DataLosses {
+			for kind, pair := range locktest.ConflictingPairs() {
+				t.Run(fmt.Sprintf("%d %s, %s", masters, how, kind), func(t *testing.T) {
+					locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+						cl.Options = []redlock.ClientOption{redlock.WithRestartGuard(true)}
+						rival, visitor := cl.Client(locktest.MaxTTL(short)...), cl.Client(locktest.MaxTTL(long)...)
+						locktest.WantErr(t, locktest.TryUnrelated(t, rival), nil)
+						l := locktest.Acquire(t, pair[0](cl.Client(locktest.MaxTTL(long)...).Client))
+						synctest.Wait()
+						for _, n := range cl.Nodes {
+							lose(n)
+						}
+						locktest.WantErr(t, locktest.TryUnrelated(t, rival), redlock.ErrNoQuorum)
+						time.Sleep(short - time.Second)
+						locktest.WantErr(t, locktest.TryUnrelated(t, visitor), redlock.ErrNoQuorum)
+						locktest.WantErr(t, visitor.Close(), nil)
+						lock := pair[1](rival.Client, redlock.WithRetry(redlock.RetryPolicy{MaxDelay: 300 * ms}))
+						if d := locktest.Elapsed(func() { locktest.Acquire(t, lock) }); l.Validity() > 0 || d > long {
+							t.Errorf("granted after %v; the first lease is valid for %v", d, l.Validity())
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// A second client lengthens the quarantine of two new masters just before the first client's resolution reaches them.
+func TestBootstrap_ClientsDifferInMaxTTL(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, longer := cl.Client(), node.NewRestartGuard("lock", time.Hour, 0)
+		for _, n := range cl.Nodes {
+			n.Wipe()
+		}
+		for i := 1; i < 3; i++ {
+			c.Links[i].Inject(func(op *node.Op) locktest.Fault {
+				if op.Resolution.Expected != "" {
+					cl.Nodes[i].Run(&node.Op{Kind: node.Check, Guard: longer, Floor: op.Floor})
+				}
+				return locktest.Fault{}
+			})
+		}
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 	})
 }

@@ -93,7 +93,8 @@ func (g *RestartGuard) QuarantinePolicy() string {
 //
 // The first means that the server process ID has all its locks. The second means that it is quarantined, because it may
 // have lost locks granted before SINCE (µs on its own clock). If KIND is "told", the quarantine is resolved and lasts
-// LENGTH ms. Otherwise KIND and LENGTH are the [RestartGuard.QuarantinePolicy] of the client that detected it.
+// LENGTH ms. Otherwise KIND is from the [RestartGuard.QuarantinePolicy] of the client that detected it, and LENGTH is
+// the greatest in the policies of all clients that have found it.
 type Record string
 
 // RunID returns the ID of the server process.

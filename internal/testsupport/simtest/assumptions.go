@@ -13,7 +13,8 @@ import (
 
 // markUnprotected marks the leases that lose their protection when a client resolves a quarantine. The caller holds mu.
 func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartState) {
-	_, waited := seen.Quarantine()
+	since, waited := seen.Quarantine()
+	covered := max(waited, h.fallbacks[quarantineID{l.node, since}].length) // the record alone is under test
 	for _, a := range h.acquisitions {
 		if !h.wipedSince(l.node, a.called) {
 			continue
@@ -27,7 +28,7 @@ func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartStat
 			a.unprotected, a.erased = true, true
 		}
 		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
-		if m.Age > waited && a.longestTTL > waited && !h.hasWitness(a, l.client) {
+		if m.Age > waited && a.longestTTL > covered && !h.hasWitness(a, l.client) {
 			a.unprotected = true
 		}
 	}

@@ -34,10 +34,11 @@ type History struct {
 	failedAt   map[route]time.Duration // when a batch last failed
 	lostQuorum map[int]time.Duration   // by client: when failed batches last left it without a quorum
 
-	closeTimedOut []bool             // by client
-	hasVoted      []bool             // by master
-	copies        map[placement]bool // every copy that was sent to a master
-	missedRelease sync.Map           // set of holders whose release failed on some master
+	fallbacks     map[quarantineID]fallback // see recordCheck
+	closeTimedOut []bool                    // by client
+	hasVoted      []bool                    // by master
+	copies        map[placement]bool        // every copy that was sent to a master
+	missedRelease sync.Map                  // set of holders whose release failed on some master
 }
 
 // An acquisition is the observed state of one task. Times count from the start of the run; zero means not yet.
@@ -150,8 +151,11 @@ func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
 	switch {
 	case v.Reason == node.Quarantined:
 		h.checkQuarantine(l, v)
-	case op.Kind == node.Check && op.Resolution.Expected != "" && v.Restart != nil:
-		h.markUnprotected(l, op.Resolution.Expected, v.Restart)
+	case op.Kind == node.Check && v.Restart != nil:
+		h.recordCheck(l, v.Restart)
+		if op.Resolution.Expected != "" {
+			h.markUnprotected(l, op.Resolution.Expected, v.Restart)
+		}
 	case op.Kind == node.CopyLong:
 		h.recordCopies(l.node, op.Page)
 	case op.Kind == node.Acquire && h.isStaleCopy(l.node, v):

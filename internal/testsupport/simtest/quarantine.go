@@ -42,6 +42,28 @@ func (h *History) checkQuarantine(l *link, v node.Vote) {
 	}
 }
 
+// quarantineID identifies an unresolved quarantine.
+type quarantineID struct {
+	master int
+	since  time.Time
+}
+
+// A fallback is the wait that ends a quarantine which the other masters cannot resolve.
+type fallback struct {
+	length  time.Duration // the largest WithMaxTTL of the clients that found the quarantine before the wait had elapsed
+	elapsed bool
+}
+
+// recordCheck records that a client has checked a master. The caller holds mu.
+func (h *History) recordCheck(l *link, state *node.RestartState) {
+	since, _ := state.Record.Quarantine()
+	id := quarantineID{l.node, since}
+	if f := h.fallbacks[id]; state.Record.Unresolved() && !f.elapsed {
+		length := max(f.length, h.plan.maxTTL(l.client))
+		h.fallbacks[id] = fallback{length, state.Age > length}
+	}
+}
+
 // excuse counts a master as unavailable for the round that is in flight. The caller holds mu.
 func (h *History) excuse(master int) {
 	p, margin := h.plan, 2*h.plan.timeout()

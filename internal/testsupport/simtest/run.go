@@ -58,7 +58,7 @@ func newHistory(p *Plan) *History {
 		byHolder: map[string]*acquisition{}, slots: map[string][]int{},
 		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{},
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{}, closeTimedOut: make([]bool, len(p.Clients)),
-		store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
+		fallbacks: map[quarantineID]fallback{}, store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}
 	h.net = newNetwork(p, h)
 	return h

@@ -9,7 +9,7 @@
 -- The first script that finds the record missing, or written by another process, starts a quarantine. The master cannot
 -- know when its lost locks end, so the quarantine is unresolved, and never ends by itself. KIND is then 'new' if the
 -- client that detected it had never had a vote, otherwise 'old'; LENGTH is that client's WithMaxTTL plus LAG, the
--- time for which a replaced master may keep granting locks.
+-- time for which a replaced master may keep granting locks. A client with a greater LENGTH stores its own instead.
 --
 -- A client resolves it by asking the other masters: see node/check.lua. KIND becomes 'told', and the quarantine ends
 -- LENGTH ms after SINCE.

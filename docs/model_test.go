@@ -12,6 +12,7 @@ import (
 var (
 	ruleCase    = regexp.MustCompile(`(?m)^fail (\w+) .* (\w+)$`) // in spec/run
 	ruleSection = regexp.MustCompile(`(?m)^### (\w+)\.pml\n\n((?:\|.*\n)+)`)
+	citedLimit  = regexp.MustCompile(`limit(?: |\n// )"([^"]+)"`)
 )
 
 // readAll returns the text of the files that match a pattern, relative to the root.
@@ -78,6 +79,16 @@ func TestModel_PageListsFaultsThatBreakIt(t *testing.T) {
 	for _, c := range ruleCase.FindAllStringSubmatch(readAll(t, "spec/run"), -1) {
 		if fault := strings.Fields(c[0])[4]; c[2] == "NONE" && !strings.Contains(page, "| `"+fault+"` |") {
 			t.Errorf("%s fails with all rules on, but the page does not list it", fault)
+		}
+	}
+}
+
+func TestModel_CitedLimitsExist(t *testing.T) {
+	_, limits, _ := strings.Cut(readAll(t, "docs/algorithm.md"), "\n## Limits\n")
+	citing := readAll(t, "internal/testsupport/simtest/*.go") + readAll(t, "docs/model.md")
+	for _, c := range citedLimit.FindAllStringSubmatch(citing, -1) {
+		if !strings.Contains(limits, "**"+c[1]) {
+			t.Errorf("docs/algorithm.md has no limit %q", c[1])
 		}
 	}
 }

@@ -350,7 +350,7 @@ inline ask(m) {
 /*
  * Rule FALLBACK: without these replies, the quarantine lasts WithMaxTTL, which outlasts every short lock from before
  * the loss. The model assumes that a clock is set within that time. It also lets this wait outlast long locks, for
- * which the library instead assumes that a master with the lock replies: see "Witness" in docs/algorithm.md.
+ * which the library instead assumes that a master with the lock replies: see assumption 7 in docs/guarantees.md.
  *
  * Rule LAG_FALLBACK: after a failover, this wait begins only when the old server has stopped.
  */

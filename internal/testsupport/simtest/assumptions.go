@@ -8,26 +8,28 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// This file detects where a schedule violates an assumption of docs/guarantees.md, so that the checks can exempt the
-// affected leases and nothing else.
+// This file detects where a schedule violates an assumption of docs/guarantees.md or reaches a limit of
+// docs/algorithm.md, so that the checks can exempt the affected leases and nothing else.
 
 // markUnprotected marks the leases that lose their protection when a client resolves a quarantine. The caller holds mu.
 func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartState) {
 	since, waited := seen.Quarantine()
-	covered := max(waited, h.fallbacks[quarantineID{l.node, since}].length) // the record alone is under test
+	// The length in the record is under test, so it must not narrow the locks that count as covered.
+	covered := max(waited, h.fallbacks[quarantineID{l.node, since}].length)
 	for _, a := range h.acquisitions {
 		if !h.wipedSince(l.node, a.called) {
 			continue
 		}
-		// Assumption "Memory": masters that have lost everything look new to a new client.
+		// Assumption 4, and the limit "An undetected loss": masters that have lost everything look new to a new client.
 		if h.plan.nodesOf(l.client) > 1 && seen.IsNew() && m.Record.Votes() && h.countEmptied(a.called) >= h.plan.quorumOf(a.client) {
 			a.unprotected, a.erased = true, true
 		}
-		// Assumption "No clock jumps": after one, a client whose clock is ahead overestimates the quarantine's age.
+		// Assumption 2: after a clock jump, a client whose clock is ahead overestimates the quarantine's age.
 		if h.overestimates(l) && m.Age > waited && !h.hasWitness(a, l.client) {
 			a.unprotected, a.erased = true, true
 		}
-		// Assumption "Witness": a lock that outlasts the wait needs a master that knows it and replies.
+		// Assumption 7: a lock that outlasts the wait needs a master that has it and replies. If the wait was too short
+		// because a client with a greater WithMaxTTL came too late, the settings violate assumption 1.
 		if m.Age > waited && a.longestTTL > covered && !h.hasWitness(a, l.client) {
 			a.unprotected = true
 		}
@@ -69,8 +71,8 @@ func (h *History) hasWitness(a *acquisition, client int) bool {
 	return false
 }
 
-// tokenMayFall reports whether the token of o may have been lost while the clock skew exceeds its age, which violates
-// the assumption "Token clocks". The caller holds mu.
+// tokenMayFall reports whether the token of o may have been lost while the clock skew exceeds its age: the limit
+// "Token clocks". The caller holds mu.
 func (h *History) tokenMayFall(o *acquisition) bool {
 	p := h.plan
 	expired := p.FenceIdleTTL > 0 && h.now()-o.called > p.FenceIdleTTL
@@ -107,8 +109,8 @@ func (p *Plan) changesMembership() bool {
 // the others use three.
 func (p *Plan) toleratesFailure() bool { return p.Nodes > 3 || p.Nodes == 3 && !p.changesMembership() }
 
-// disturbsDeployment reports whether the assumption "First deployment" may be broken by this time, so that new masters
-// are quarantined like restarted ones.
+// disturbsDeployment reports whether new masters may have been quarantined like restarted ones by this time: the limit
+// "A first deployment".
 func (p *Plan) disturbsDeployment(at time.Duration) bool {
 	return p.Nodes == 1 || p.Loss > 0 || p.changesMembership() || p.hasSkew() ||
 		slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.At <= at }) ||
@@ -130,7 +132,7 @@ type placement struct {
 }
 
 // majorityMiscounts reports whether a majority of the masters may each lack a permit or an earlier ticket of the
-// semaphore: the last exception of I8. The caller holds mu.
+// semaphore: the limit "A lost place". The caller holds mu.
 func (h *History) majorityMiscounts(a *acquisition) bool {
 	count := 0
 	for master := range h.plan.nodesOf(a.client) {
@@ -156,7 +158,7 @@ func (h *History) refusedRepair(master int, holder string, since time.Duration) 
 }
 
 // isStaleCopy reports whether a refusal is due to the copy of a lock that has ended, where the release may have missed
-// a master: the assumption "Releases arrive". The caller holds mu.
+// a master: the limit "A missed release". The caller holds mu.
 func (h *History) isStaleCopy(master int, v node.Vote) bool {
 	a := h.byHolder[v.Holder]
 	if a == nil || !h.copies[placement{master, v.Holder}] || a.isHeld() && a.lease.Holder() == v.Holder {
@@ -167,7 +169,7 @@ func (h *History) isStaleCopy(master int, v node.Vote) bool {
 }
 
 // mayBeRevived reports whether the lock that a has resumed may stem from a master that missed an earlier Resume and the
-// release after it, by way of copies: the assumption "Releases arrive". The caller holds mu.
+// release after it, by way of copies: the limit "A missed release". The caller holds mu.
 func (h *History) mayBeRevived(a *acquisition) bool {
 	detached, copied, replaced := a.resumes.from.lease.Holder(), false, map[int]bool{}
 	for _, e := range h.events {
@@ -183,7 +185,7 @@ func (h *History) mayBeRevived(a *acquisition) bool {
 }
 
 // missedForceRelease reports whether only ForceRelease, which is not retried, has ended the lease, and a fault kept it
-// from the master: the assumption "Releases arrive". The caller holds mu.
+// from the master: the limit "A missed release". The caller holds mu.
 func (h *History) missedForceRelease(a *acquisition, master int) bool {
 	arrived := slices.ContainsFunc(h.events, func(e event) bool {
 		return e.op != nil && e.op.Kind == node.Release && e.node == master && e.op.Holder == a.lease.Holder()

@@ -3,8 +3,8 @@
 //
 // [Generate] turns a seed into a [Plan]: the callers' tasks, the options and clocks, and the faults of masters, links
 // and clients. The seed also fixes the delay and loss of each message. [Run] executes the plan in virtual time and
-// returns a [History] with any violations. The checks exempt only what violates an assumption of docs/guarantees.md;
-// see assumptions.go.
+// returns a [History] with any violations. The checks exempt only what violates an assumption of docs/guarantees.md
+// or reaches a limit of docs/algorithm.md; see assumptions.go.
 //
 //	make sim SEEDS=20000  # new schedules, a fifth of each kind
 //	make mutants          # check that the tests detect injected bugs

@@ -19,7 +19,7 @@ func (g *generator) addEnvironment(p *Plan) {
 			p.Offsets = append(p.Offsets, g.skew())
 		}
 	}
-	// Assumption "Membership": sets differ by one master.
+	// Assumption 1: sets differ by one master.
 	skewed, changing := g.oneIn(3), g.oneIn(3) && p.Nodes > 1
 	short := p.Guard && !g.oneIn(3)
 	for i := range p.Clients {
@@ -39,7 +39,7 @@ func (g *generator) addEnvironment(p *Plan) {
 		g.planBareMajority(p)
 	case p.Guard:
 		g.addRestarts(p, g.upTo(3*time.Second), g.IntN(p.Nodes), g.IntN(4))
-	case g.oneIn(5): // assumption "Memory": without the guard, a master stays down until its locks expire
+	case g.oneIn(5): // the limit "A client without the guard": a master stays down until its locks expire
 		p.Faults = append(p.Faults, Fault{
 			At: g.upTo(3 * time.Second), For: p.longestTTL(-1) + 100*ms, Kind: Wipe, Node: g.IntN(p.Nodes),
 		})
@@ -105,7 +105,7 @@ func (g *generator) planBareMajority(p *Plan) {
 }
 
 // planHighLatency makes round trips take over a second, within the node timeout. There is only one caller, because
-// waiting assumes shorter round trips ("Latency").
+// waiting assumes shorter round trips: the limit "Latency".
 func (g *generator) planHighLatency(p *Plan) {
 	p.Timeout, p.Guard, p.Deployed = 5*time.Second, true, true
 	task := Task{

@@ -115,7 +115,7 @@ func (h *History) checkResumed(a *acquisition) {
 		h.violatef("I11: both %v and %v have resumed %v", a.resumes.to, a, a.lock)
 	}
 	a.resumes.to = a
-	// Assumption "Releases arrive": the detached lock stays on a master that only its first holder uses.
+	// The limit "A missed release": the detached lock stays on a master that only its first holder uses.
 	// That blocks others only if their quorum needs this master.
 	needed := h.plan.Nodes == 2 || len(h.plan.Faults) > 0
 	if !needed || h.plan.nodesOf(a.client) >= h.plan.nodesOf(from.client) {
@@ -142,7 +142,7 @@ func (h *History) checkNotResumed(a *acquisition, err error) {
 }
 
 // releasesPredecessor reports whether there is a successor whose release of the detached lock must have reached every
-// master: the assumption "Releases arrive".
+// master: the limit "A missed release".
 func (h *History) releasesPredecessor(successor *acquisition) bool {
 	if successor == nil {
 		return false

@@ -65,7 +65,7 @@ type acquisition struct {
 	handover *handover // set once it is detached
 	resumes  *handover // set if the call is Resume
 
-	forced      bool // violates the assumption "No forced release"
+	forced      bool // violates assumption 6
 	unprotected bool // a wiped master may grant the lock again; see markUnprotected
 	erased      bool // unprotected, and not even delayed by a quarantine
 }

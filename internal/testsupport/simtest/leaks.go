@@ -36,7 +36,7 @@ func (sim *simulation) finish() {
 
 // checkReleased checks that no master still stores a failed attempt or an ended lease.
 //
-// Locks that violate the assumption "Releases arrive" are left to expire: a call delayed beyond its TTL outlives its
+// Locks that reach the limit "A missed release" are left to expire: a call delayed beyond its TTL outlives its
 // tombstone, and a late call is not rolled back if the master is still unreachable after the TTL.
 func (h *History) checkReleased() {
 	h.mu.Lock()

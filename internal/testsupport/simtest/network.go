@@ -86,7 +86,7 @@ func (n *network) restart(f Fault) {
 	if until := n.plan.faultEnd(n.now(), -1, f.Node, Stop, Wipe); until == 0 {
 		n.masters[f.Node].Start()
 	}
-	// New masters vote at once, so an earlier step would violate the assumption "No clock jumps".
+	// New masters vote at once, so an earlier step would violate assumption 2.
 	if f.Behind > 0 && n.history.anyVoted.Load() {
 		n.masters[f.Node].ClockStep(-f.Behind)
 		time.AfterFunc(clockSyncDelay, func() {

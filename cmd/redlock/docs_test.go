@@ -67,7 +67,7 @@ func TestDocs_PipelinesKeepNamesLiteral(t *testing.T) {
 	t.Setenv("REDLOCK_NODE_TIMEOUT", "3s")
 	t.Setenv("GORACE", "atexit_sleep_ms=20")
 	billing, found := mustAcquire(t, client.Mutex("billing")), 0
-	pages, _ := filepath.Glob("../../docs/operations.md")
+	pages, _ := filepath.Glob("../../docs/*.md")
 	for _, path := range pages {
 		page, err := os.ReadFile(path)
 		if err != nil {

@@ -145,8 +145,9 @@ func (ls *lockSpec) holders(view *node.View) (public []Holder) {
 		if h.TTL = max(h.TTL, hold.TTL); hold.TTL < 0 {
 			h.TTL = hold.TTL
 		}
-		// Nobody else draws from the counters of names that h holds. Other libraries do not draw from them at all.
-		if ls.primitive == node.Mutex && len(h.Names) == len(ls.names) && !h.Since.IsZero() {
+		// Nobody else draws from the counters of names that h holds. But they can be an earlier holder's if the master
+		// has only a copy, or if h belongs to another library.
+		if ls.primitive == node.Mutex && len(h.Names) == len(ls.names) && !hold.Copy && !h.Since.IsZero() {
 			h.Token = fencing.Token(view.Number)
 		}
 	}

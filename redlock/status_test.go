@@ -239,3 +239,26 @@ func TestInspect_Errors(t *testing.T) {
 		}
 	})
 }
+
+// A master that restarts from an old snapshot has an earlier holder's counter, and only a copy of a long lock.
+func TestInspect_IgnoresCounterBesideCopy(t *testing.T) {
+	locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		m := c.Mutex("a", longTTL)
+		l := locktest.Acquire(t, m)
+		for _, n := range cl.Majority() {
+			locktest.RestartEmpty(n)
+			n.Set(locktest.Keys(t, "a").Fence, fmt.Sprint(l.Token()-1))
+			locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+			time.Sleep(time.Minute)
+		}
+		if h := inspect(t, m).Holders[0]; h.Nodes != 3 || h.Token != 0 {
+			t.Errorf("%+v, want copies and no token", h)
+		}
+		locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
+		locktest.Settle()
+		if h := inspect(t, m).Holders[0]; h.Token != l.Token() {
+			t.Errorf("after a repair: %+v, want token %d", h, l.Token())
+		}
+	})
+}

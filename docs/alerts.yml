@@ -28,6 +28,16 @@ groups:
             The log line "lease lost" names the lock and the cause. If the masters are healthy, look for long process
             pauses, or increase the TTL.
 
+      - alert: RedlockClientMismatch
+        expr: redlock_client_mismatch > 0
+        annotations:
+          summary: >-
+            {{ $labels.redlock_client }} can hold the same lock as {{ $labels.instance }}, because it uses the masters
+            {{ $labels.redlock_masters }}.
+          description: >-
+            Mutual exclusion is not guaranteed. Give all clients the same masters, or unrelated services different key
+            prefixes. "redlock doctor" lists the configurations in use.
+
       # A standby in redlock.Lead counts as one waiter. Set the threshold above the number that is normal for you.
       - alert: RedlockCallersWaiting
         expr: redlock_acquire_waiting > 10

@@ -7,6 +7,7 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/roster"
 	"github.com/redquorum/locks/internal/witness"
 )
 
@@ -16,7 +17,7 @@ func init() { witness.Internals = internals{} }
 type internals struct{}
 
 func (internals) New(nodes []node.Node, clock drift.Clock, opts ...ClientOption) (*Client, error) {
-	config, err := newClientConfig("new", len(nodes), opts)
+	config, err := newClientConfig("new", len(nodes), append([]ClientOption{internals{}.WithRoster(false)}, opts...))
 	if err != nil {
 		return nil, err
 	}
@@ -37,6 +38,14 @@ func (internals) WithCallHook(begin callHook) ClientOption {
 
 func (internals) WithRand(r drift.Rand) ClientOption {
 	return clientOption(func(c *clientConfig) { c.rand = r })
+}
+
+func (internals) WithRoster(on bool) ClientOption {
+	return clientOption(func(c *clientConfig) { c.unlisted = !on })
+}
+
+func (internals) Roster(ctx context.Context, c *Client, health []NodeHealth) []*roster.Entry {
+	return c.readRoster(ctx, health)
 }
 
 func (internals) IsHeld(err error) bool { return isHeld(err) }

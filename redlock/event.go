@@ -10,8 +10,8 @@ import (
 	"github.com/redquorum/locks/internal/quorum"
 )
 
-// Event is a [WaitEvent], [AcquireEvent], [ExtendEvent], [RiskEvent], [LossEvent], [ReleaseEvent], [NodeEvent] or
-// [QuorumEvent]. Later versions may add others.
+// Event is a [WaitEvent], [AcquireEvent], [ExtendEvent], [RiskEvent], [LossEvent], [ReleaseEvent], [NodeEvent],
+// [QuorumEvent] or [MismatchEvent]. Later versions may add others.
 type Event interface{ event() }
 
 // Acquisition identifies the call of Acquire, TryAcquire or Resume that an event belongs to. Events of the resulting

@@ -28,6 +28,10 @@ type NodeHealth struct {
 	Eviction   string // the eviction policy; only noeviction is safe for locks
 	AppendOnly bool   // AOF persistence is enabled
 	Detached   bool   // it has replicas, but min-replicas-to-write or min-replicas-max-lag is 0
+
+	// Mismatch names a client that has used this master within the last minute, and can hold the same lock as this
+	// one. It is nil if there is none, and does not affect the error of Health.
+	Mismatch *MismatchEvent
 }
 
 // Votes reports whether the master currently votes: it is reachable, not quarantined and not a replica. Unlike the
@@ -66,6 +70,7 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 		}
 		votes = append(votes, h.vote())
 	}
+	c.findMismatches(ctx, all)
 	if quorum.Majority(votes, func(v NodeVote) bool { return v.Vote == VoteGranted }) {
 		return all, nil
 	}

@@ -15,8 +15,8 @@ import (
 // on its own goroutine and never delays a lock operation. Events are dropped if it falls more than 65,536 behind, and a
 // panic is recovered; both are logged.
 //
-// ctx has the values, but not the cancellation, of the context passed to Acquire. It is empty for a [NodeEvent] or
-// [QuorumEvent]. If a web framework recycles its contexts, use [Client.ObserveWith].
+// ctx has the values, but not the cancellation, of the context passed to Acquire. It is empty for a [NodeEvent],
+// [QuorumEvent] or [MismatchEvent]. If a web framework recycles its contexts, use [Client.ObserveWith].
 type Observer func(ctx context.Context, e Event)
 
 // WithObserver registers o for the lifetime of the client. It may be given more than once. See [Client.Observe].

@@ -61,6 +61,9 @@ func (l *Lease) extend(ctx context.Context, ttl time.Duration) error {
 func (l *Lease) finishExtension(ctx context.Context, began time.Time, res quorum.Result) (err error) {
 	defer l.endOp()
 	l.applyExtension(res)
+	if res.Decision == quorum.Won {
+		l.client.announceIfDue()
+	}
 	err = l.resultError(ctx, "extend", res)
 	l.emitExtension(began, res, err)
 	return err

@@ -21,6 +21,8 @@ const (
 	voteKey        = attribute.Key("redlock.vote")
 	reasonKey      = attribute.Key("redlock.reason")
 	nodeKey        = attribute.Key("redlock.node")
+	clientKey      = attribute.Key("redlock.client")
+	mastersKey     = attribute.Key("redlock.masters")
 	errorKey       = attribute.Key("error.type")
 )
 

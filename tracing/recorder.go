@@ -48,6 +48,7 @@ type recorder struct {
 	acquireDuration, holdDuration, extendDuration, releaseDuration metric.Float64Histogram
 	waiters, activeLeases, nodesDown, quorumMissing                metric.Int64UpDownCounter
 	nodeAnswers, lostLeases                                        metric.Int64Counter
+	mismatches                                                     *mismatchGauge
 
 	increments map[any]increment // by acquisition ID, node name or quorumKey
 
@@ -81,6 +82,7 @@ func newRecorder(c config) *recorder {
 			metric.WithDescription("Leases that were lost"))),
 		nodeAnswers: handleError(m.Int64Counter("redlock.node.answers", metric.WithUnit("{answer}"),
 			metric.WithDescription("What masters had answered when an operation was decided"))),
+		mismatches:    newMismatchGauge(m),
 		increments:    map[any]increment{},
 		lockAttrCache: map[[2]string]attrSet{},
 		voteAttrCache: map[[2]string]attrSet{},
@@ -148,6 +150,8 @@ func (r *recorder) observe(ctx context.Context, e redlock.Event) {
 		} else {
 			r.increment(ctx, quorumKey{}, r.quorumMissing, newAttrSet())
 		}
+	case redlock.MismatchEvent:
+		r.mismatches.record(e)
 	}
 }
 

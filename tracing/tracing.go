@@ -74,6 +74,7 @@ func Attach(client *redlock.Client, opts ...Option) (detach func()) {
 	return sync.OnceFunc(func() {
 		stop()
 		r.decrementAll()
+		r.mismatches.close()
 	})
 }
 

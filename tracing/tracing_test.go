@@ -86,6 +86,10 @@ func (s *fixture) metricValues(name string) map[string]int64 {
 			for _, p := range data.DataPoints {
 				got[formatAttrs(p.Attributes.ToSlice())] = p.Value
 			}
+		case metricdata.Gauge[int64]:
+			for _, p := range data.DataPoints {
+				got[formatAttrs(p.Attributes.ToSlice())] = p.Value
+			}
 		case metricdata.Histogram[float64]:
 			for _, p := range data.DataPoints {
 				got[formatAttrs(p.Attributes.ToSlice())] = int64(p.Count)

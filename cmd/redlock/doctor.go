@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
@@ -93,7 +94,8 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	outage := s.outage()
 	c.probePermissions(ctx, client, s.nodes)
 	leftovers, _ := c.diagnoseLeftovers(ctx, client, s.nodes) // the other checks report an unusable master
-	findings := slices.Concat(diagnoseNodes(&s), c.diagnoseSettings(s.nodes), leftovers)
+	clients := bridge.Redlock.Roster(ctx, client, s.nodes)
+	findings := slices.Concat(diagnoseNodes(&s), c.diagnoseSettings(s.nodes), leftovers, diagnoseClients(clients))
 	if outage != nil {
 		findings = append(findings, finding{
 			isFailure:   true,
@@ -105,6 +107,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	worst := c.printFindings(out, findings)
 	c.printNotes(out, &s)
 	c.printNamespaces(ctx, out, s.nodes)
+	printClients(out, clients)
 	if worst > 0 {
 		return &exitError{code: worst}
 	}

@@ -59,7 +59,7 @@ func TestRun_ExecutesCommand(t *testing.T) {
 		}
 	})
 	t.Run("flags after the name", func(t *testing.T) {
-		start(t, nil, "run", "flags", "--node", nodes[0], "--ttl", "5s", "--", "true").expect(0, 0, "")
+		start(t, nil, "run", "flags", "--node", nodes[0], "--key-prefix", "one", "--ttl", "5s", "--", "true").expect(0, 0, "")
 	})
 	t.Run("invalid name", func(t *testing.T) {
 		start(t, nodes, "run", "", "--", "true").expect(64, 1, "the name is empty")
@@ -212,9 +212,9 @@ func TestRun_WarnsOfEvenNodeCount(t *testing.T) {
 	nodes := redistest.URLs(redistest.Start(t, 4))
 	const warning = "redlock: warning: the number of masters is even"
 	start(t, nodes, "run", "job", "--", "sh", "-c", "exit 3").expect(3, 1, warning)
-	start(t, nodes[:2], "run", "job", "--", "true").expect(0, 1, warning)
-	start(t, nodes[:2], "run", "--quiet", "job", "--", "true").expect(0, 0, "")
-	start(t, nodes[:1], "run", "job", "--", "true").expect(0, 0, "")
+	start(t, nodes[:2], "run", "--key-prefix", "two", "job", "--", "true").expect(0, 1, warning)
+	start(t, nodes[:2], "run", "--key-prefix", "two", "--quiet", "job", "--", "true").expect(0, 0, "")
+	start(t, nodes[:1], "run", "--key-prefix", "one", "job", "--", "true").expect(0, 0, "")
 	others := redistest.URLs(redistest.Start(t, 3)) // the first set has recorded a size of four
 	start(t, others, "run", "job", "--", "true").expect(0, 0, "")
 }

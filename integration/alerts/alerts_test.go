@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	promclient "github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/sdk/metric"
@@ -92,6 +93,8 @@ type server string
 func watch(t *testing.T, client *redlock.Client) server {
 	t.Helper()
 	redistest.Tool(t, "prometheus")
+	registry := promclient.NewRegistry() // the exporter of an earlier test would duplicate its series
+	promclient.DefaultRegisterer, promclient.DefaultGatherer = registry, registry
 	mux := http.NewServeMux()
 	detach, err := serveMetrics(client, mux)
 	must(t, err)

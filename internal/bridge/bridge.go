@@ -8,6 +8,7 @@ import (
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/roster"
 	"github.com/redquorum/locks/internal/witness"
 	"github.com/redquorum/locks/redlock"
 )
@@ -25,6 +26,10 @@ type Internals interface {
 	WithCallHook(begin func(context.Context, witness.Call) func(*redlock.Lease, error)) redlock.ClientOption
 	// WithRand replaces the source of jitter, so that a simulation is reproducible.
 	WithRand(r drift.Rand) redlock.ClientOption
+	// WithRoster sets whether the client stores its card and reports those of others. It is off by default for New.
+	WithRoster(on bool) redlock.ClientOption
+	// Roster returns the cards on the masters of c, except on those that have an error in health.
+	Roster(ctx context.Context, c *redlock.Client, health []redlock.NodeHealth) []*roster.Entry
 	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.
 	IsHeld(err error) bool
 	// Age returns the time that counts against [redlock.WithMaxHold]. It includes the attempt that acquired l.

@@ -132,11 +132,11 @@ func AwaitNoLocks(t testing.TB, servers []*redistest.Server) {
 	}
 }
 
-// LeakedKeys returns the servers' keys other than fencing counters and restart records.
+// LeakedKeys returns the servers' keys other than fencing counters, restart records and rosters.
 func LeakedKeys(servers []*redistest.Server) (left []string) {
 	for _, s := range servers {
 		for _, key := range s.Keys("*") {
-			if !IsCounterKey(key) && !IsRestartKey(key) {
+			if !IsCounterKey(key) && !IsRestartKey(key) && !strings.Contains(key, ":redlock:clients") {
 				left = append(left, s.Addr+" "+key)
 			}
 		}

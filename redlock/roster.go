@@ -1,0 +1,161 @@
+package redlock
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/roster"
+)
+
+// MismatchEvent reports that another client can hold the same lock as this one: it has the same key prefix and shares a
+// master, but each can reach a majority without the other. Locking continues.
+//
+// The event is repeated, at most every 20 seconds, while this client uses locks and the other has used one within the
+// last minute. Label and Nodes are untrusted text.
+type MismatchEvent struct {
+	Time  time.Time
+	Label string   // of the other client; see WithLabel
+	Nodes []string // its masters, as in its Client.Nodes
+}
+
+func (MismatchEvent) event() {}
+
+// String names the other client and its masters. It quotes them, so the result is safe to print.
+func (e MismatchEvent) String() string {
+	return fmt.Sprintf("client %q with the masters %q", e.Label, strings.Join(e.Nodes, ","))
+}
+
+func mismatchOf(e *roster.Entry) MismatchEvent {
+	return MismatchEvent{Time: time.Now(), Label: e.Label, Nodes: slices.Clone(e.Nodes)}
+}
+
+// announcer is the state of a client's announcements.
+type announcer struct {
+	paused atomic.Bool            // during an announcement, and for roster.Interval afterwards
+	logged map[clientProblem]bool // what the last announcement found; owned by the goroutine that set paused
+}
+
+// clientProblem identifies a log line about another client. It omits the label, which differs for each process.
+type clientProblem struct{ message, masters string }
+
+// announceIfDue stores the client's card and checks those of the others, in the background. Only acquires and
+// extensions call it, so an idle client sends nothing.
+func (c *Client) announceIfDue() {
+	a := &c.announcer
+	if a.paused.Load() || a.paused.Swap(true) || c.config.unlisted || !c.engine.BeginOp() {
+		return
+	}
+	go func() {
+		defer c.engine.EndOp()
+		c.announce()
+		time.AfterFunc(roster.Interval, func() { a.paused.Store(false) })
+	}()
+}
+
+// announce takes two rounds: the first identifies the masters, and the second stores the card. The second also reads
+// the other cards, so that of two clients that start together, at least one notices the other.
+func (c *Client) announce() {
+	skipped := make([]error, len(c.engine.Nodes()))
+	ask := func(card *node.Card) []node.Vote {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		go func() { // Shutdown lets a short-lived client finish, but does not wait out a hung master
+			if await(ctx, c.closed) {
+				time.AfterFunc(c.config.timeout()/5, cancel)
+			}
+		}()
+		return c.askRoster(ctx, card, skipped)
+	}
+	replies := ask(nil)
+	own := roster.Card{Label: c.config.label, Version: moduleVersion(), Nodes: c.Nodes()}
+	if c.config.guardActive() {
+		own.MaxTTL = c.config.maxTTL
+	}
+	if card := own.Encode(replies); card != nil {
+		c.reportOthers(own, roster.Merge(ask(card)))
+	}
+}
+
+// askRoster stores card, unless it is nil, and reads the rosters of the masters that have no error in skipped.
+func (c *Client) askRoster(ctx context.Context, card *node.Card, skipped []error) []node.Vote {
+	op := &node.Op{Kind: node.Roster, Guard: c.config.guard, Card: card}
+	return c.engine.Survey(ctx, []*node.Op{op}, c.config.timeout(), skipped)[0]
+}
+
+// Log messages about other clients.
+const (
+	otherMastersMessage = "redlock: another client uses other masters, so both can hold the same lock"
+	noGuardMessage      = "redlock: another client has no restart guard, so a restart can give a lock two holders"
+	shortGuardMessage   = "redlock: another client has a shorter WithMaxTTL, so a restart can give a lock two holders"
+)
+
+// reportOthers reports the live clients that endanger the locks of this one. It logs a problem once while it lasts.
+func (c *Client) reportOthers(own roster.Card, others []*roster.Entry) {
+	found := map[clientProblem]bool{}
+	for _, e := range roster.Distinct(others) {
+		masters := strings.Join(e.Nodes, ",")
+		log := func(level slog.Level, message string, details ...slog.Attr) {
+			problem := clientProblem{message, masters}
+			found[problem] = true
+			if !c.announcer.logged[problem] {
+				attrs := []slog.Attr{slog.String("client", e.Label), slog.String("masters", masters)}
+				c.config.logs.Log(level, message, append(attrs, details...)...)
+			}
+		}
+		if e.Mismatch() {
+			log(slog.LevelError, otherMastersMessage, slog.String("ownMasters", strings.Join(own.Nodes, ",")))
+			c.emit(context.Background(), func() Event { return mismatchOf(e) })
+		}
+		switch {
+		case !e.Live() || e.MaxTTL >= own.MaxTTL:
+		case e.MaxTTL == 0:
+			log(slog.LevelWarn, noGuardMessage)
+		default:
+			log(slog.LevelWarn, shortGuardMessage, slog.Duration("maxTTL", e.MaxTTL), slog.Duration("ownMaxTTL", own.MaxTTL))
+		}
+	}
+	c.announcer.logged = found
+}
+
+// findMismatches sets [NodeHealth.Mismatch] for the masters that have replied.
+func (c *Client) findMismatches(ctx context.Context, all []NodeHealth) {
+	if c.config.unlisted {
+		return
+	}
+	for _, e := range c.readRoster(ctx, all) {
+		for _, i := range e.FoundOn {
+			if e.Mismatch() && all[i].Mismatch == nil {
+				all[i].Mismatch = new(mismatchOf(e))
+			}
+		}
+	}
+}
+
+// readRoster returns the cards on the masters that have replied to a health check.
+func (c *Client) readRoster(ctx context.Context, all []NodeHealth) []*roster.Entry {
+	skipped := make([]error, len(all))
+	for i := range all {
+		skipped[i] = all[i].Err
+	}
+	return roster.Merge(c.askRoster(ctx, nil, skipped))
+}
+
+// moduleVersion returns the version of this module in the running program, or "".
+var moduleVersion = sync.OnceValue(func() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
+			if m.Path == "github.com/redquorum/locks" {
+				return m.Version
+			}
+		}
+	}
+	return ""
+})

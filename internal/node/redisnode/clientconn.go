@@ -36,7 +36,7 @@ func (n *Node) newClientConn(q *sendQueue, shard *redis.Client) (conn, error) {
 		n.reloadSlotsAfter(err)
 		return nil, n.addRemedy(err)
 	}
-	if err := n.registry.registerShard(info.Val(), n); err != nil {
+	if err := n.registry.registerShard(info.Val(), n, q); err != nil {
 		return nil, err
 	}
 	replies := make(chan noRetryCmd, maxInflight)

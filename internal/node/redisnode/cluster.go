@@ -3,15 +3,20 @@ package redisnode
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/script"
 )
+
+// hashSlots is the number of hash slots in a Redis Cluster.
+const hashSlots = 1 << 14
 
 // clusterClient is a *redis.ClusterClient, or a type that embeds one.
 type clusterClient interface {
@@ -37,11 +42,18 @@ func (n *Node) routeByShard() {
 			}
 		}
 		ctx, finish := n.queue.withLoginTimeout(n.queue.ctx) // loading the slot map requires a login
-		for i, c := range calls {
+		var lookupErr error
+		for _, c := range calls {
 			shard, err := shardOf(ctx, cluster, c.Op)
 			if err != nil {
-				answerAll(calls[i:], n.queue.unreachableVote(err)) // their lookups would fail too
-				break
+				// Either this shard is down, or there is no slot map. With ctx canceled, the remaining lookups succeed
+				// if there is one, and do not each try to load it.
+				finish()
+				if lookupErr == nil || !errors.Is(err, context.Canceled) {
+					lookupErr = err
+				}
+				c.Answer(*n.queue.unreachableVote(lookupErr))
+				continue
 			}
 			q := queues[shard]
 			if q == nil {
@@ -72,6 +84,27 @@ func shardOf(ctx context.Context, cluster clusterClient, op *node.Op) (*redis.Cl
 	}
 }
 
+// forEachShard reloads the slot map, calls f concurrently for each master that serves a slot, and returns the first
+// error. ForEachMaster may also visit masters without slots, such as a dead one whose replica has taken over.
+func forEachShard(ctx context.Context, cluster clusterClient, f func(shard *redis.Client) error) error {
+	// ReloadState would not wait for the new map.
+	if err := cluster.ForEachMaster(ctx, func(context.Context, *redis.Client) error { return nil }); err != nil {
+		return err
+	}
+	var visits errgroup.Group
+	var lookupErr error
+	seen := map[*redis.Client]bool{}
+	for i := range hashSlots {
+		// CRC16 maps these two-byte keys to distinct slots, so they cover all of them.
+		shard, err := cluster.MasterForKey(ctx, string([]byte{byte(i >> 8), byte(i)}))
+		if lookupErr = cmp.Or(lookupErr, err); err == nil && !seen[shard] {
+			seen[shard] = true
+			visits.Go(func() error { return f(shard) })
+		}
+	}
+	return cmp.Or(visits.Wait(), lookupErr)
+}
+
 // reloadSlotsAfter makes a cluster client fetch its slot map in the background if err is a network error. On its own,
 // go-redis may wait for a MOVED reply, which a dead shard never sends, or for up to a minute.
 func (n *Node) reloadSlotsAfter(err error) {
@@ -99,7 +132,7 @@ func probeCluster(cluster clusterClient, q *sendQueue, c *node.Call) {
 	defer cancel()
 	var mu sync.Mutex
 	var infos []map[string]string
-	err := cluster.ForEachMaster(ctx, func(ctx context.Context, shard *redis.Client) error {
+	err := forEachShard(ctx, cluster, func(shard *redis.Client) error {
 		text, err := shard.Info(ctx).Result()
 		if err != nil && !isServerError(err) { // INFO may be denied
 			return fmt.Errorf("shard %s: %w", shard.Options().Addr, err)

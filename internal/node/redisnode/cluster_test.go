@@ -2,7 +2,9 @@ package redisnode
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -24,7 +26,7 @@ func nameOn(t *testing.T, cluster *redis.ClusterClient, s *redistest.Server) str
 		if err != nil {
 			t.Fatal(err)
 		}
-		if master.Options().Addr == s.Addr {
+		if strings.HasSuffix(s.Addr, master.Options().Addr) { // go-redis may omit a loopback host
 			return name
 		}
 	}
@@ -216,4 +218,122 @@ func TestCluster_ProbeReportsWorstShard(t *testing.T) {
 	if err := probe().Err; err == nil || !strings.Contains(err.Error(), port+": dial") {
 		t.Errorf("%v, want an error that names the dead shard", err)
 	}
+}
+
+// failingLookup is a cluster client that knows one shard to be down.
+type failingLookup struct {
+	*redis.ClusterClient
+	dead string
+}
+
+var errDeadShard = errors.New("the shard is down")
+
+func (c failingLookup) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
+	shard, err := c.ClusterClient.MasterForKey(ctx, key)
+	if err == nil && strings.HasSuffix(c.dead, shard.Options().Addr) {
+		return nil, errDeadShard
+	}
+	return shard, err
+}
+
+// askTogether returns the errors of calls that are queued before n is served, and thus routed in one batch.
+func askTogether(t *testing.T, n *Node, names ...string) (errs []error) {
+	t.Helper()
+	var replies []*voteRecorder
+	for i, name := range names {
+		replies = append(replies, newVoteRecorder())
+		n.Put(call(replies[i], node.Verify, name, "a"))
+	}
+	serve(t, n)
+	for _, r := range replies {
+		errs = append(errs, r.next(t).Err)
+	}
+	return errs
+}
+
+func TestCluster_FailedLookupSparesOtherShards(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 2)
+	cluster := shardOver(t, redis.ClusterOptions{}, func() []*redistest.Server { return servers })
+	healthy, dead := nameOn(t, cluster, servers[0]), nameOn(t, cluster, servers[1])
+	n := wrap("cluster", failingLookup{cluster, servers[1].Addr}, timeout)
+	got, want := askTogether(t, n, dead, healthy, dead, healthy), []error{errDeadShard, nil, errDeadShard, nil}
+	if !slices.EqualFunc(got, want, errors.Is) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if _, err := n.Scan(t.Context(), "", func(string) bool { return true }); !errors.Is(err, errDeadShard) {
+		t.Errorf("an incomplete scan returned %v", err)
+	}
+}
+
+func TestCluster_LoadsSlotMapOncePerBatch(t *testing.T) {
+	t.Parallel()
+	var logins atomic.Int32
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{redistest.Start(t, 1)[0].Addr}, MaxRetries: -1,
+		CredentialsProviderContext: func(context.Context) (user, password string, err error) {
+			logins.Add(1)
+			return "", "", errDeadShard
+		},
+	})
+	defer cluster.Close()
+	for _, err := range askTogether(t, wrap("cluster", cluster, timeout), slices.Repeat([]string{"x"}, 20)...) {
+		if err == nil || !strings.Contains(err.Error(), errDeadShard.Error()) {
+			t.Fatalf("%v, want the cause", err)
+		}
+	}
+	if got := logins.Load(); got > 2 { // go-redis may try CLUSTER SHARDS and CLUSTER SLOTS
+		t.Errorf("%d logins", got)
+	}
+}
+
+// The last master has no slots, like one whose replica has taken over. Its neighbors have a single one each.
+func TestCluster_VisitsOnlyMastersWithSlots(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 4)
+	var slots []redis.ClusterSlot
+	for i, r := range [][2]int{{1, hashSlots - 2}, {0, 0}, {hashSlots - 1, hashSlots - 1}, {hashSlots, hashSlots}} {
+		slots = append(slots, redis.ClusterSlot{Start: r[0], End: r[1], Nodes: []redis.ClusterNode{{Addr: servers[i].Addr}}})
+		servers[i].DB.Set(t.Context(), fmt.Sprint("key", i), "", 0)
+	}
+	servers[3].Kill()
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return slots, nil },
+	})
+	defer cluster.Close()
+	n := serve(t, wrap("cluster", cluster, timeout))
+	if keys, err := n.Scan(t.Context(), "key", func(string) bool { return true }); len(keys) != 3 || err != nil {
+		t.Errorf("Scan = %v, %v, want the keys of three shards", keys, err)
+	}
+	if err := nodetest.Ask(n, &node.Op{Kind: node.Probe, Guard: batchGuard}).Err; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestForEachShard_CoversEverySlot(t *testing.T) {
+	t.Parallel()
+	servers, cluster := redistest.StartCluster(t, 1)
+	recorder := &keyRecorder{cluster, servers[0].DB.Pipeline()}
+	if err := forEachShard(t.Context(), recorder, func(*redis.Client) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	replies, err := recorder.slots.Exec(t.Context())
+	covered := map[int64]bool{}
+	for _, r := range replies {
+		covered[r.(*redis.IntCmd).Val()] = true
+	}
+	if len(covered) != hashSlots || err != nil {
+		t.Errorf("the keys cover %d slots: %v", len(covered), err)
+	}
+}
+
+// keyRecorder asks a server for the slot of each key that is looked up.
+type keyRecorder struct {
+	*redis.ClusterClient
+	slots redis.Pipeliner
+}
+
+func (r *keyRecorder) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
+	r.slots.ClusterKeySlot(ctx, key)
+	return r.ClusterClient.MasterForKey(ctx, key)
 }

@@ -2,13 +2,15 @@ package redisnode
 
 import (
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"time"
 )
 
 const (
-	// reconnectDelay is the pause between attempts to reach a node that is down.
-	reconnectDelay = 100 * time.Millisecond
+	// reconnectDelay and maxReconnectDelay bound the backoff between attempts to reach a node that is down.
+	reconnectDelay    = 100 * time.Millisecond
+	maxReconnectDelay = 2 * time.Second
 	// reconnectWindow is how long those attempts continue after the last call.
 	reconnectWindow = 10 * time.Second
 	// maxIdle is the idle time after which a connection is replaced, since a firewall may have dropped it silently.
@@ -75,6 +77,7 @@ func (q *sendQueue) finishLogin() error {
 	}
 	q.disconnect() // waits for the calls in flight, so that none is overtaken
 	q.conn, q.dialedAt, q.lastSend, q.used = newPipelinedConn(q, p.conn), p.began, time.Now(), false
+	q.backoff = 0
 	q.mu.Lock()
 	q.down = nil
 	q.mu.Unlock()
@@ -103,11 +106,34 @@ func (q *sendQueue) connect() {
 		q.failWaiting(waiting, q.stallError())
 	} else if err := q.finishLogin(); err != nil {
 		q.failWaiting(waiting, err)
+		q.backOff()
+	}
+}
+
+// backOff pauses after a failed login, twice as long as the last time and with jitter. A call after reconnect shortens
+// the pause to reconnectDelay, so that an operation without a quorum does not wait for the rest.
+func (q *sendQueue) backOff() {
+	q.backoff = min(max(2*q.backoff, reconnectDelay), maxReconnectDelay)
+	elapsed := time.After(q.backoff - rand.N(q.backoff/4))
+	select {
+	case <-time.After(reconnectDelay):
+	case <-q.ctx.Done():
+	}
+	for q.isDown() {
 		select {
-		case <-time.After(reconnectDelay):
+		case <-q.wakeup:
+		case <-elapsed:
+			return
 		case <-q.ctx.Done():
+			return
 		}
 	}
+}
+
+func (q *sendQueue) isDown() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.down != nil
 }
 
 // failWaiting marks the node as down after a failed connection attempt. If reconnect was called during the attempt,
@@ -119,7 +145,7 @@ func (q *sendQueue) failWaiting(n int, err error) {
 		if q.down == nil {
 			q.lastPut = time.Now()
 		}
-		n, q.down = len(q.calls), v
+		n, q.down, q.downAt = len(q.calls), v, time.Now()
 	}
 	failed := slices.Clone(q.calls[:n])
 	q.calls = slices.Delete(q.calls, 0, n)

@@ -23,8 +23,10 @@ var (
 var permanentReplies = []string{
 	// Authentication.
 	"NOAUTH", "WRONGPASS", "DENIED", "invalid password", "without any password configured", "no password is set",
-	// ACL permissions, and commands that are disabled.
-	"NOPERM", "ACL failure", "The user executing the script", "unknown command", "Unknown Redis command",
+	// ACL permissions.
+	"NOPERM", "ACL failure", "The user executing the script",
+	// Commands that are disabled, or forbidden in scripts.
+	"unknown command", "Unknown Redis command", "Unknown command", "command is not allowed from script",
 	// Invalid input: a key of another type, a cluster addressed as a single server, or a missing database.
 	"WRONGTYPE", "CROSSSLOT", "MOVED ", "DB index is out of range", "SELECT is not allowed",
 }

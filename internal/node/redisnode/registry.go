@@ -42,8 +42,19 @@ type ServerRegistry struct {
 	unguarded atomic.Pointer[node.RestartGuard] // replaces the guard of every operation; see FoundSlots
 
 	mu     sync.Mutex
-	owners map[string]*Node // by run_id; a cluster has one for each shard
+	owners map[string]*owner // by run_id; a cluster has one for each shard
 }
+
+// owner is the node through which a server votes.
+type owner struct {
+	node        *Node
+	queue       *sendQueue // that has logged in to the server
+	contestedAt time.Time  // when another node first reached the server after that login; zero if none has
+}
+
+// contestTimeouts is the number of node timeouts after which a contested owner loses its server. By then, every round
+// in which it has voted is over.
+const contestTimeouts = 8
 
 // identify is the last step of a login. It registers the server's run_id, detects its slot mode and checks whether it
 // may have lost locks. Without permission to read the run_id, the record is empty and duplicate servers go undetected.
@@ -66,7 +77,7 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 			r.reportUnguarded(n, errNoRunID)
 			return m.Record, nil
 		}
-		return m.Record, r.register(m.Record.RunID(), n)
+		return m.Record, r.register(m.Record.RunID(), n, n.queue)
 	}
 	if err == nil && guard.Enabled() { // an error would recur in every acquire, which reports it
 		return "", r.reportMissingID(ctx, conn, n)
@@ -98,29 +109,37 @@ func (r *ServerRegistry) reportUnguarded(n *Node, reason error) {
 	}
 }
 
-// registerShard registers a server behind a wrapped client, given its reply to INFO. Two nodes that share a shard are
-// the same cluster.
-func (r *ServerRegistry) registerShard(info string, n *Node) error {
+// registerShard registers the server behind queue q of a wrapped client, given its reply to INFO. Two nodes that share
+// a shard are the same cluster.
+func (r *ServerRegistry) registerShard(info string, n *Node, q *sendQueue) error {
 	if id := script.ParseInfo(info)["run_id"]; IsRunID(id) {
-		return r.register(id, n)
+		return r.register(id, n, q)
 	}
 	return nil
 }
 
-// register records id as a run_id of n. It fails if another node has the same one.
-func (r *ServerRegistry) register(id string, n *Node) error {
+// register records that queue q of n has logged in to the server with the given run_id. It fails if that server votes
+// through another node.
+//
+// Addresses move between servers, so the other node may be connected by an outdated one, or not at all. It must
+// therefore log in again before it sends anything else, and loses the server unless it does so in time.
+func (r *ServerRegistry) register(id string, n *Node, q *sendQueue) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if other := r.owners[id]; other != nil && other != n {
-		problem := fmt.Sprintf("%v and %v are the same server or cluster, so only one of them votes", n, other)
-		return fmt.Errorf("%w: %w", configError(problem), ErrSameServer) // go-redis unwraps a single error
+	maps.DeleteFunc(r.owners, func(_ string, o *owner) bool { return o.queue == q })
+	if o := r.owners[id]; o != nil && o.node != n {
+		o.queue.mustLogIn.Store(true)
+		if o.contestedAt.IsZero() {
+			o.contestedAt = time.Now()
+		}
+		if time.Since(o.contestedAt) < contestTimeouts*q.timeout {
+			problem := fmt.Sprintf("%v and %v are the same server or cluster, so only one of them votes", n, o.node)
+			return fmt.Errorf("%w: %w", configError(problem), ErrSameServer) // go-redis unwraps a single error
+		}
 	}
 	if r.owners == nil {
-		r.owners = map[string]*Node{}
+		r.owners = map[string]*owner{}
 	}
-	if n.client == nil { // its previous server may now be behind another node
-		maps.DeleteFunc(r.owners, func(_ string, owner *Node) bool { return owner == n })
-	}
-	r.owners[id] = n
+	r.owners[id] = &owner{node: n, queue: q}
 	return nil
 }

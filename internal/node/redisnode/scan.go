@@ -34,7 +34,7 @@ func (n *Node) Scan(ctx context.Context, substring string, keep func(key string)
 	case nil:
 		err = n.scanNewConn(ctx, s)
 	case clusterClient:
-		err = client.ForEachMaster(ctx, func(ctx context.Context, shard *redis.Client) error { return s.run(ctx, shard) })
+		err = forEachShard(ctx, client, func(shard *redis.Client) error { return s.run(ctx, shard) })
 	default:
 		// A cluster would route each SCAN to an arbitrary shard, and the result would be silently incomplete.
 		if strings.Contains(client.Info(ctx, "cluster").Val(), "cluster_enabled:1") {

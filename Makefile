@@ -147,13 +147,21 @@ servers: $(SERVERS:%=.bin/servers/%/redis-server) ## Test other servers from con
 		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults
 	done
 
-# go.mod names the oldest version that works, so the upgrade goes into a copy.
+# go.mod names the oldest version that works, so the upgrade goes into copies.
 .PHONY: go-redis
-go-redis: ## Test the transport with the newest go-redis (GOREDIS=v9.23.0, TESTFLAGS)
-	@mkdir -p .bin/go-redis
-	cp go.mod go.sum .bin/go-redis
-	go get -modfile=.bin/go-redis/go.mod github.com/redis/go-redis/v9@$(GOREDIS)
-	REDLOCK_REQUIRE_REDIS=1 go test -modfile=.bin/go-redis/go.mod -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
+go-redis: ## Test the transport, clusters and Sentinels with the newest go-redis (GOREDIS=v9.23.0, TESTFLAGS)
+	@copies=$$(mktemp -d)
+	trap 'rm -rf "$$copies"' EXIT
+	export REDLOCK_REQUIRE_REDIS=1
+	upgraded() {
+		cp go.mod go.sum "$$copies"
+		go get -modfile="$$copies/go.mod" github.com/redis/go-redis/v9@$(GOREDIS)
+		go test -modfile="$$copies/go.mod" -vet=off -count=1 "$$@" $(TESTFLAGS)
+	}
+	upgraded ./internal/node/redisnode
+	upgraded ./redlock -run 'Cluster|Sentinel'
+	cd integration
+	upgraded ./faults -parallel=4
 
 .PHONY: interop
 interop: ## Let this library, redsync and node-redlock compete for the same key

@@ -135,7 +135,7 @@ func checkTopology(m Master, u *url.URL) error {
 	case strings.Contains(db, "@"):
 		return errUserinfo
 	case m.Cluster != nil && db != "" && db != "0":
-		return errors.New("a cluster has only database 0: remove the path")
+		return errors.New("the cluster client supports only database 0: remove the path")
 	case m.Sentinel != nil && m.Sentinel.MasterName == "":
 		return errors.New("the parameter master_name is missing")
 	case m.Sentinel != nil && u.Port() == "":

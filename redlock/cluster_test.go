@@ -1,0 +1,94 @@
+//go:build unix
+
+package redlock_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Versions of go-redis differ in how they treat failed masters, so make go-redis repeats these tests with the newest.
+
+func TestCluster_IgnoresFormerMaster(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	shards, _ := redistest.StartCluster(t, 1, "--repl-diskless-sync-delay", "0")
+	old, replica := shards[0], redistest.Start(t, 1, "--cluster-enabled", "yes")[0]
+	host, port, _ := net.SplitHostPort(old.Addr)
+	replica.DB.ClusterMeet(ctx, host, port)
+	redistest.Eventually(t, "the replica knows the slots", func() bool {
+		return strings.Contains(replica.DB.ClusterInfo(ctx).Val(), "cluster_slots_assigned:16384") &&
+			replica.DB.ClusterReplicate(ctx, old.DB.ClusterMyID(ctx).Val()).Err() == nil
+	})
+	old.Kill()
+	locktest.WantErr(t, replica.DB.Do(ctx, "CLUSTER", "FAILOVER", "TAKEOVER").Err(), nil)
+
+	c := locktest.OpenURLs(t, []string{"redis+cluster://" + replica.Addr})
+	locktest.Acquire(t, c.Mutex("x"))
+	if _, err := c.Health(ctx); err != nil {
+		t.Error(err)
+	}
+	if locks, err := c.List(ctx, ""); len(locks) != 1 || err != nil {
+		t.Errorf("List = %v, %v, want one lock", locks, err)
+	}
+}
+
+func TestCluster_DeadShardFailsOnlyItsNames(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	shards, _ := redistest.StartCluster(t, 3, "--cluster-require-full-coverage", "no")
+	shards[2].Kill()
+	setNodeTimeout := func(milliseconds string) {
+		for _, s := range shards[:2] {
+			s.DB.ConfigSet(ctx, "cluster-node-timeout", milliseconds)
+		}
+	}
+	setNodeTimeout("2000")
+	redistest.Eventually(t, "the others agree that only this shard has failed", func() bool {
+		nodes := shards[0].DB.ClusterNodes(ctx).Val() + shards[1].DB.ClusterNodes(ctx).Val()
+		return strings.Count(nodes, "fail") == 2 && strings.Count(nodes, "master,fail ") == 2
+	})
+	setNodeTimeout("3600000")
+
+	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr})
+	var healthy, dead sync.WaitGroup
+	done := make(chan struct{})
+	for i := range 4 { // the tags b and a belong to the first and the last shard
+		healthy.Go(func() {
+			for range 100 {
+				if ran, err := redlock.TryDo(ctx, c.Mutex(fmt.Sprint("{b}", i)), locktest.Noop); !ran || err != nil {
+					t.Errorf("on a healthy shard: ran %v, %v", ran, err)
+					return
+				}
+			}
+		})
+		dead.Go(func() {
+			for {
+				_, err := redlock.TryDo(ctx, c.Mutex(fmt.Sprint("{a}", i)), locktest.Noop)
+				if !errors.Is(err, redlock.ErrNoQuorum) {
+					t.Errorf("on the dead shard: %v", err)
+					return
+				}
+				select {
+				case <-done:
+					return
+				default:
+				}
+			}
+		})
+	}
+	healthy.Wait()
+	close(done)
+	dead.Wait()
+	if _, err := c.Health(ctx); !errors.Is(err, redlock.ErrNoQuorum) {
+		t.Errorf("Health = %v, want the outage", err)
+	}
+}

@@ -32,6 +32,7 @@ type Engine struct {
 	stopWorkers context.CancelFunc
 
 	unresponsive []atomic.Bool // by node: its last call timed out or could not be sent
+	hadQuorum    atomic.Bool
 
 	mu       sync.Mutex
 	inflight int           // operations and unacknowledged releases, plus one until Drain
@@ -103,6 +104,9 @@ func (e *Engine) observeReply(c *node.Call) node.Vote {
 
 // Nodes returns the engine's nodes. Votes are in the same order.
 func (e *Engine) Nodes() []node.Node { return e.nodes }
+
+// HadQuorum reports whether a quorum has ever voted on an acquire.
+func (e *Engine) HadQuorum() bool { return e.hadQuorum.Load() }
 
 // BeginOp registers an operation for [Engine.Drain] to wait for. If it returns true, the caller must call
 // [Engine.EndOp]. Otherwise the engine is closed and the operation must not start.

@@ -15,6 +15,8 @@ const (
 
 // releaseRetryQueue holds the releases and rollbacks that one node has not acknowledged.
 type releaseRetryQueue struct {
+	unreleased unreleasedSet
+
 	mu         sync.Mutex
 	pending    []*nodeRelease
 	timer      *time.Timer // runs while pending is not empty
@@ -30,6 +32,7 @@ func (q *releaseRetryQueue) add(rel *nodeRelease) bool {
 		return false
 	}
 	q.pending = append(q.pending, rel)
+	q.unreleased.add(rel)
 	q.responsive = false
 	if len(q.pending) == 1 {
 		q.scheduleRetry()
@@ -66,6 +69,9 @@ func (q *releaseRetryQueue) retry() {
 	}
 	due := slices.Clone(q.pending[:n])
 	q.pending = slices.Delete(q.pending, 0, n)
+	for _, rel := range due {
+		q.unreleased.forget(rel)
+	}
 	if len(q.pending) > 0 {
 		q.scheduleRetry()
 	}
@@ -78,6 +84,7 @@ func (q *releaseRetryQueue) dropExpired() {
 	now, kept := time.Now(), 0
 	q.pending = slices.DeleteFunc(q.pending, func(rel *nodeRelease) bool {
 		if kept == maxPendingReleases || rel.isExpired(now) {
+			q.unreleased.forget(rel)
 			rel.claim.engine.EndOp()
 			return true
 		}

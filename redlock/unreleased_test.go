@@ -1,0 +1,62 @@
+package redlock_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// failReleases makes the releases of c fail for the given time. Other operations get through.
+func failReleases(c *locktest.Client, d time.Duration) {
+	c.Inject(locktest.Only(node.Release, locktest.Disconnect))
+	time.AfterFunc(d, func() { c.Inject(nil) })
+}
+
+// A failed release leaves the lock on the masters. Nobody uses it, so the client's next TryDo must not skip.
+func TestTryDo_DoesNotSkipAfterFailedRelease(t *testing.T) {
+	for _, n := range []int{1, 2, 3, 5} {
+		locktest.RunMainKinds(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			c := cl.Client()
+			for outage, want := range map[time.Duration]error{10 * ms: nil, ttl / 2: redlock.ErrUndecided} {
+				held := locktest.Acquire(t, newLock(c.Client))
+				failReleases(c, outage)
+				locktest.WantErr(t, held.Release(t.Context()), redlock.ErrNoQuorum)
+				ran, err := redlock.TryDo(t.Context(), newLock(c.Client), locktest.Noop)
+				if ran != (want == nil) || !errors.Is(err, want) {
+					t.Errorf("releases fail for %v: ran %v, %v, want %v", outage, ran, err, want)
+				}
+				time.Sleep(ttl)
+			}
+		})
+	}
+}
+
+// The reply to the first attempt and its rollback are lost, so the second attempt of the same call meets its lock.
+func TestTryDo_DoesNotSkipAfterFailedRollback(t *testing.T) {
+	locktest.RunMainKinds(t, 1, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.Client()
+		c.Inject(func(*node.Op) locktest.Fault {
+			failReleases(c, locktest.NodeTimeout+10*ms)
+			return locktest.Fault{DropReply: true, Reused: true}
+		})
+		if ran, err := redlock.TryDo(t.Context(), newLock(c.Client), locktest.Noop); !ran || err != nil {
+			t.Errorf("ran %v, %v", ran, err)
+		}
+	})
+}
+
+func TestTryDo_SkipsDuringMinHoldAfterFailedRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		m := c.Mutex("a", redlock.WithMinHold(ttl/2))
+		held := locktest.Acquire(t, m)
+		failReleases(c, ttl/4)
+		locktest.WantErr(t, held.Release(t.Context()), redlock.ErrNoQuorum)
+		locktest.WantTry(t, m, redlock.ErrHeld)
+		time.Sleep(ttl)
+	})
+}

@@ -75,7 +75,8 @@ var (
 	ErrInvalidName = fmt.Errorf("%w name", ErrInvalid)
 )
 
-// errPermanent marks an acquire that failed because permanent errors, such as a wrong password, rule out a quorum.
+// errPermanent marks an acquire that failed because permanent errors, such as a wrong password, rule out a quorum, and
+// the client has never had one.
 var errPermanent = errors.New("trying again cannot help")
 
 // Error describes a failed operation. [errors.Is] and [errors.As] see both its classes, such as [ErrNoQuorum], and the

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -227,6 +228,34 @@ func TestLead_ReturnsPermanentErrors(t *testing.T) {
 				})
 				locktest.WantErr(t, err, test.want)
 			})
+		})
+	}
+}
+
+// A restarted master may get its ACL users late. Credentials that have worked before can work again.
+func TestLead_OutlastsRejectionAfterQuorum(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			leader, standby := cl.Client(), cl.Client()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			back := time.Now().Add(time.Minute)
+			var candidates sync.WaitGroup
+			for _, c := range []*locktest.Client{leader, standby} {
+				candidates.Go(func() {
+					err := redlock.Lead(ctx, c.Mutex("a"), func(ctx context.Context) error {
+						if time.Now().Before(back) {
+							<-ctx.Done()
+						}
+						return errBody
+					})
+					locktest.WantErr(t, err, errBody)
+				})
+				synctest.Wait()
+				c.Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, true)))
+				time.AfterFunc(time.Until(back), func() { c.Inject(nil) })
+			}
+			candidates.Wait()
 		})
 	}
 }

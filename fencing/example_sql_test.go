@@ -65,7 +65,8 @@ func ExampleIsConflict() {
 
 	calls := 0
 	write := func(*sql.Tx) error {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			return stateError("40001") // the driver's error for a serialization failure
 		}
 		return nil

@@ -178,7 +178,8 @@ func mergeHolders(seen []Holder, n int) Holder {
 func agreedToken(seen []Holder, n int) fencing.Token {
 	votes := map[fencing.Token]int{}
 	for _, h := range seen {
-		if votes[h.Token]++; votes[h.Token] == quorum.Size(n) {
+		votes[h.Token]++
+		if votes[h.Token] == quorum.Size(n) {
 			return h.Token
 		}
 	}

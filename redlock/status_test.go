@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -261,4 +262,33 @@ func TestInspect_IgnoresCounterBesideCopy(t *testing.T) {
 			t.Errorf("after a repair: %+v, want token %d", h, l.Token())
 		}
 	})
+}
+
+// Rivals draw from the counters of the masters that the holder has missed, and scattered counters require a raise.
+func TestInspect_ReportsTokenUnderContention(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.ScatterCounters(t, cl)
+			var rivals sync.WaitGroup
+			for i := range n {
+				c := cl.Client()
+				for j, link := range c.Links { // each rival reaches the masters in another order
+					link.Inject(locktest.Latency(time.Duration(1+(i+j)%n) * ms))
+				}
+				m := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Delay: 5 * ms}))
+				rivals.Go(func() {
+					for range 5 {
+						locktest.WantErr(t, redlock.Do(t.Context(), m, func(ctx context.Context) error {
+							l, _ := redlock.FromContext(ctx)
+							if h := inspect(t, m).Holders[0]; h.Token != l.Token() {
+								t.Errorf("%+v, want token %d", h, l.Token())
+							}
+							return nil
+						}), nil)
+					}
+				})
+			}
+			rivals.Wait()
+		})
+	}
 }

@@ -155,7 +155,8 @@ func TestWatch_EndsWithCause(t *testing.T) {
 		}
 		watch(t.Context(), t, cl.Client().Mutex(""))(redlock.ErrInvalid.Error(), "end")
 		watch(t.Context(), t, new(redlock.Mutex))(redlock.ErrInvalid.Error(), "end")
-		for range cl.Client().Mutex("a").Watch(t.Context()) {
+		for _, err := range cl.Client().Mutex("a").Watch(t.Context()) {
+			locktest.WantErr(t, err, nil)
 			break
 		}
 	})

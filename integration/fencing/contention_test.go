@@ -30,7 +30,8 @@ func conflictInFunction(t *testing.T, d database) {
 		if err := tx.QueryRow("SELECT what FROM writes").Scan(&what); err != nil {
 			return err
 		}
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			mustExec(t, s.db, "UPDATE writes SET what = 'second'")
 		}
 		_, err := tx.Exec("UPDATE writes SET what = '" + what + ", third'")

@@ -20,10 +20,10 @@ jobs:
         with:
           go-version: stable
           cache: false # the checks run as root, which has its own caches
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: sudo env "PATH=$PATH" bash .ci/run nightly
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: fuzz-inputs
           path: "**/testdata/fuzz"

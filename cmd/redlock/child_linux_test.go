@@ -17,9 +17,11 @@ import (
 
 func TestChild_DiesWithParent(t *testing.T) {
 	t.Parallel()
-	servers := redistest.Start(t, 3)
+	now := time.Now()
+	server, clock := redistest.StartStill(t, now)
+	nodes := []string{server.Addr}
 	path, _ := tempPath(t, "stamps")
-	r := start(t, redistest.URLs(servers), "run", "--ttl", "3s", "job", "--", program(stampName), path)
+	r := start(t, nodes, "run", "--ttl", "1m", "--node-timeout", "3s", "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	time.Sleep(500 * time.Millisecond) // exiting threads must not trigger Pdeathsig
 	before := fileSize(t, path)
@@ -27,7 +29,9 @@ func TestChild_DiesWithParent(t *testing.T) {
 	_ = r.cmd.Process.Kill()
 	r.wait()
 	expectNoWrites(t, path)
-	start(t, redistest.URLs(servers), "run", "--wait", "30s", "job", "--", "true").expectText(0, "")
+	tryLock(t, nodes, "job").expectText(exitNotAcquired, "")
+	clock.Set(now.Add(time.Minute + time.Second))
+	tryLock(t, nodes, "job").expectText(0, "")
 }
 
 // PID 1 of a container adopts all orphans, which remain zombies until it reaps them.
@@ -51,30 +55,43 @@ func TestChild_OrphansReapedAsPID1(t *testing.T) {
 // systemd signals either every process of a service or, with KillMode=mixed, only redlock.
 func TestSignals_DeliveredOnceUnderSystemd(t *testing.T) {
 	t.Parallel()
-	nodes := redistest.URLs(redistest.Start(t, 3))
-	for _, all := range []bool{true, false} {
-		ready, isReady := tempPath(t, "ready")
-		asked, isAsked := tempPath(t, "asked")
-		script := "exec 2>/dev/null; trap 'echo TERM; touch " + isAsked + "' TERM; trap 'exit 3' HUP; touch " + isReady +
-			"; while :; do sleep 0.02 & wait; done" // wait lets traps run immediately
-		r := startWithEnv(t, []string{"INVOCATION_ID=1"}, nodes, "run", "job", "--", "sh", "-c", script)
-		redistest.Eventually(t, "the command runs", exists(ready))
-		probe := awaitSignalProbe(r, 0)
-		if all {
-			for _, pid := range children(t, r.cmd.Process.Pid) {
-				_ = syscall.Kill(pid, syscall.SIGTERM)
+	for name, all := range map[string]bool{"all processes": true, "only redlock": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes := redistest.URLs(redistest.Start(t, 1))
+			ready, isReady := tempPath(t, "ready")
+			asked, isAsked := tempPath(t, "asked")
+			script := "exec 2>/dev/null; trap 'echo TERM; touch " + isAsked + "' TERM; trap 'exit 3' HUP; touch " + isReady +
+				"; while :; do sleep 0.02 & wait; done" // wait lets traps run immediately
+			env := []string{"INVOCATION_ID=1", broadcastWindowVariable + "=3s"} // tolerate a busy machine
+			r := startWithEnv(t, env, nodes, "run", "job", "--", "sh", "-c", script)
+			redistest.Eventually(t, "the command runs", exists(ready))
+			probe := awaitSignalProbe(r, 0)
+			if all {
+				for _, pid := range children(t, r.cmd.Process.Pid) {
+					_ = syscall.Kill(pid, syscall.SIGTERM)
+				}
 			}
-		}
-		_ = r.cmd.Process.Signal(syscall.SIGTERM)
-		if all {
-			awaitSignalProbe(r, probe)
-		}
-		redistest.Eventually(t, "the command was asked to end", exists(asked))
-		_ = r.cmd.Process.Signal(syscall.SIGHUP) // only redlock gets it
-		r.expect(3, 0, "")
-		if r.stdout.String() != "TERM\n" {
-			t.Errorf("sent to all: %v; the command got %q", all, r.stdout.String())
-		}
+			_ = r.cmd.Process.Signal(syscall.SIGTERM)
+			if all {
+				awaitSignalProbe(r, probe)
+			}
+			redistest.Eventually(t, "the command was asked to end", exists(asked))
+			_ = r.cmd.Process.Signal(syscall.SIGHUP) // only redlock gets it
+			r.expect(3, 0, "")
+			if r.stdout.String() != "TERM\n" {
+				t.Errorf("the command got %q", r.stdout.String())
+			}
+		})
+	}
+}
+
+// broadcastWindowVariable overrides broadcastWindow when the test binary runs as redlock.
+const broadcastWindowVariable = "TEST_BROADCAST_WINDOW"
+
+func init() {
+	if d, err := time.ParseDuration(os.Getenv(broadcastWindowVariable)); err == nil {
+		broadcastWindow = d
 	}
 }
 

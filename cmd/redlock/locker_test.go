@@ -57,10 +57,11 @@ func TestRun_Group(t *testing.T) {
 	}
 }
 
-// The first waiter keeps its position while it is suspended for less than the 3 s ticket TTL.
+// The first waiter keeps its position while it is suspended. The master's clock is stopped, so no ticket expires.
 func TestRun_FairIsFIFO(t *testing.T) {
 	t.Parallel()
-	servers := redistest.Start(t, 3)
+	server, _ := redistest.StartStill(t, time.Now())
+	servers := []*redistest.Server{server}
 	nodes := redistest.URLs(servers)
 	ran, order := tempPath(t, "order")
 	held := holdLock(t, nodes, "--fair", "job")

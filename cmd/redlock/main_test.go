@@ -57,12 +57,12 @@ func withPrograms(m *testing.M) int {
 
 // writeStamps appends a timestamp to a file every 10 ms for a minute. It records SIGTERM without exiting.
 func writeStamps(path string) {
+	term := make(chan os.Signal, 8)
+	signal.Notify(term, syscall.SIGTERM) // before the file exists, as tests wait for that
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		panic(err)
 	}
-	term := make(chan os.Signal, 8)
-	signal.Notify(term, syscall.SIGTERM)
 	end := time.After(time.Minute)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	for {

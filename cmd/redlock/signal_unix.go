@@ -28,8 +28,9 @@ var (
 	outputSignals = []os.Signal{unix.SIGPIPE}
 )
 
-// broadcastWindow is the time allowed for a signal sent to a whole service to reach all its processes.
-const broadcastWindow = 250 * time.Millisecond
+// broadcastWindow is the time allowed for a signal sent to a whole service to reach all its processes. Only tests
+// change it.
+var broadcastWindow = 250 * time.Millisecond
 
 // filterBroadcasts returns the signals to forward, omitting those that the command is known to have received directly.
 //

@@ -14,23 +14,26 @@ import (
 )
 
 // I4, CLI-01: a command that ignores SIGTERM is killed before the last renewal expires on the masters. A busy machine
-// may miss that deadline, so only make soak enforces it.
+// may miss that deadline, so only make soak enforces it, with a shorter lease.
 func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	t.Parallel()
-	const ttl, killAfter = 4 * time.Second, time.Second
+	ttl, soak := 10*time.Second, os.Getenv("REDLOCK_SOAK") != ""
+	if soak {
+		ttl = 4 * time.Second
+	}
 	servers := redistest.Start(t, 3)
 	path, _ := tempPath(t, "stamps")
-	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", killAfter.String(),
-		"job", "--", program(stampName), path)
+	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", (ttl / 4).String(),
+		"--node-timeout", (ttl / 10).String(), "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	end := freezeAfterExtension(t, servers, ttl)
-	r.expect(exitLeaseLost, 1, "the lease was not extended in time, so the command was ended")
+	r.expectText(exitLeaseLost, "the lease was not extended in time, so the command was ended")
 	if !strings.Contains(r.stderr.String(), servers[0].Addr+": unknown") {
 		t.Errorf("the reason is not told: %q", r.stderr.String())
 	}
 	last, term := readStamps(t, path)
 	t.Logf("TERM %v, last sign of life %v before the end", end.Sub(term), end.Sub(last))
-	if os.Getenv("REDLOCK_SOAK") != "" && !last.Before(end) {
+	if soak && !last.Before(end) {
 		t.Errorf("the command ran %v past the lease", last.Sub(end))
 	}
 	if term.IsZero() {
@@ -130,22 +133,18 @@ func TestWatchdog_KillsOnLeaseLoss(t *testing.T) {
 // The expiry is reported whether or not the command exited during the pause.
 func TestWatchdog_ReportsExpiryAfterPause(t *testing.T) {
 	t.Parallel()
-	nodes := redistest.URLs(redistest.Start(t, 3))
-	path, word := tempPath(t, "begun")
-	on, goOn := tempPath(t, "on")
-	stamped, _ := tempPath(t, "stamps")
-	runs := start(t, nodes, "run", "--ttl", "3s", "job", "--", program(stampName), stamped)
-	ends := start(t, nodes, "run", "--ttl", "3s", "other", "--", "sh", "-c", "touch "+word+"; until [ -e "+goOn+" ]; do sleep 0.02; done")
-	redistest.Eventually(t, "one command runs", exists(stamped))
-	redistest.Eventually(t, "the other runs", exists(path))
-	_, _ = runs.cmd.Process.Signal(syscall.SIGSTOP), ends.cmd.Process.Signal(syscall.SIGSTOP)
-	time.Sleep(3100 * time.Millisecond)
-	writeFile(t, on, "", 0o600)
-	time.Sleep(200 * time.Millisecond)
-	_, _ = runs.cmd.Process.Signal(syscall.SIGCONT), ends.cmd.Process.Signal(syscall.SIGCONT)
-	runs.expect(exitLeaseLost, 1, "lease lost: its time ran out")
-	ends.expect(exitLeaseLost, 1, "lease lost: its time ran out")
-	expectNoWrites(t, stamped)
+	for name, end := range map[string]string{"running": `exec "$1" "$0"`, "exited": `: >"$0"`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			path, _ := tempPath(t, "stamps")
+			r := start(t, redistest.URLs(redistest.Start(t, 1)), "run", "--ttl", "5s", "--kill-after", "100ms", "job", "--",
+				"sh", "-c", "kill -STOP $PPID; sleep 5; "+end, path, program(stampName))
+			redistest.Eventually(t, "the command outlasts the lease", exists(path))
+			_ = r.cmd.Process.Signal(syscall.SIGCONT)
+			r.expectText(exitLeaseLost, "lease lost: its time ran out")
+			expectNoWrites(t, path)
+		})
+	}
 }
 
 // The message is the same whether the watchdog or the lease reaches the limit first.

@@ -26,11 +26,13 @@ const report = "report"
 
 // A process is paused past the end of its lease. The next one gets the lock and writes. Then the first one goes on.
 func pausedProcess(t *testing.T, storage, dsn string) {
-	masters := redistest.URLs(redistest.Start(t, 3))
+	servers := redistest.Start(t, 3)
+	masters := redistest.URLs(servers)
 	first := start(t, write, storage, dsn, masters)
 	first.tell("draft")
 	first.wantAnswer("accepted")
 	first.pause()
+	expire(t, servers, report)
 	first.tell("draft, again")
 
 	next := start(t, write, storage, dsn, masters) // waits for the lock
@@ -41,6 +43,16 @@ func pausedProcess(t *testing.T, storage, dsn string) {
 	first.wantAnswer("stale")
 	next.tell("final, again")
 	next.wantAnswer("accepted")
+}
+
+// expire makes a lock expire now. A short TTL would instead require the holder to be quick.
+func expire(t *testing.T, servers []*redistest.Server, name string) {
+	t.Helper()
+	for _, s := range servers {
+		if err := s.DB.PExpire(t.Context(), "lock:"+name, time.Millisecond).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // program is what a process of the test binary does. The process is called by this name.
@@ -77,7 +89,7 @@ func writer(storage, dsn string, masters []string) error {
 		return err
 	}
 	defer client.Close()
-	lease, err := client.Mutex(report, redlock.WithTTL(500*time.Millisecond)).Acquire(ctx)
+	lease, err := client.Mutex(report, redlock.WithTTL(time.Minute)).Acquire(ctx)
 	if err != nil {
 		return err
 	}

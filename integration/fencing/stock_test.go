@@ -30,12 +30,14 @@ func TestTheLastPieceIsSoldOnce(t *testing.T) {
 			s := d.newStoreAt(t, dsn)
 			mustExec(t, s.db, "CREATE TABLE stock (pieces int)")
 			mustExec(t, s.db, "INSERT INTO stock VALUES (1)")
-			masters := redistest.URLs(redistest.Start(t, 3))
+			servers := redistest.Start(t, 3)
+			masters := redistest.URLs(servers)
 
 			first := start(t, sell, how, dsn, masters)
 			first.tell("look")
 			first.wantAnswer("1")
 			first.pause()
+			expire(t, servers, "stock")
 			next := start(t, sell, how, dsn, masters)
 			next.tell("look")
 			next.wantAnswer("1")
@@ -57,7 +59,7 @@ func seller(how, dsn string, masters []string) error {
 	if err != nil {
 		return err
 	}
-	client, err := redlock.Open(masters, redlock.WithTTL(500*time.Millisecond))
+	client, err := redlock.Open(masters, redlock.WithTTL(time.Minute))
 	if err != nil {
 		return err
 	}

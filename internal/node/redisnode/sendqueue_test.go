@@ -70,8 +70,11 @@ func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
 	s := redistest.Start(t, 1)[0]
 	n := openWithTimeout(t, s, shortTimeout)
 	a := newVoteRecorder()
-	n.Put(call(a, node.Verify, "x", "a"))
-	a.next(t)
+	replies := func() bool {
+		n.Put(call(a, node.Verify, "x", "a"))
+		return a.next(t).Err == nil
+	}
+	redistest.Eventually(t, "the node is connected", replies)
 	s.Freeze()
 	defer s.Thaw()
 	n.Put(call(a, node.Acquire, "x", "a"))
@@ -88,10 +91,7 @@ func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
 		t.Errorf("while frozen: %+v", v)
 	}
 	s.Thaw()
-	redistest.Eventually(t, "the node is used again", func() bool {
-		n.Put(call(a, node.Verify, "x", "b"))
-		return a.next(t).Err == nil
-	})
+	redistest.Eventually(t, "the node is used again", replies)
 }
 
 func TestSendQueue_IsBounded(t *testing.T) {

@@ -5,7 +5,7 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
 
-# Released commits whose API and stored data this version must stay compatible with.
+# Released commits, oldest first, whose API, behavior and stored data this version must stay compatible with.
 RELEASES := 2dd23e6 55f0acc e186da0 c7fa067
 
 # In the nested modules, only code written since this commit is linted.
@@ -52,7 +52,7 @@ test: ## Run all tests, the library's with the race detector, in random order (T
 	cd integration && go test -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m $(TESTFLAGS) ./...
 
 .PHONY: compat
-compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past releases, and share locks with them
+compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Compare API and behavior with past releases, and share locks with them
 	@apidiff() { "$(CURDIR)/$(APIDIFF)" -m "$$@" 2> >(grep -v '^Ignoring internal' >&2); }
 	apidiff -w .bin/current.api $(MODULE)
 	for release in $(RELEASES); do
@@ -62,7 +62,7 @@ compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Check the API against past r
 		echo "the API is compatible with $$release"
 	done
 	export REDLOCK_REQUIRE_REDIS=1 REDLOCK_RELEASES='$(RELEASES:%=../../.bin/releases/%)'
-	cd integration && go test -vet=off -count=1 -tags compat $(TESTFLAGS) ./compat
+	cd integration && go test -vet=off -count=1 -parallel=4 -timeout 30m -tags compat $(TESTFLAGS) ./compat
 
 .PHONY: nightly
 nightly: ## Run the long checks: long, servers, go-redis, costs, mutants, sim, soak and fuzz

@@ -4,9 +4,7 @@
 package compat_test
 
 import (
-	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,12 +38,8 @@ type deployment struct {
 }
 
 func TestReleases_ShareLocks(t *testing.T) {
-	releases := strings.Fields(os.Getenv("REDLOCK_RELEASES"))
-	if len(releases) == 0 {
-		t.Fatal("REDLOCK_RELEASES names no source tree: run make compat")
-	}
-	current := buildWorker(t, "../..")
-	for _, dir := range releases {
+	current := buildWorker(t, currentTree)
+	for _, dir := range releaseTrees(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			t.Parallel()
 			released := buildWorker(t, dir)

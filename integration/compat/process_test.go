@@ -6,19 +6,42 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
+
+// currentTree is the source tree under test.
+const currentTree = "../.."
+
+// releaseTrees returns the source trees of the releases. Each is named after its commit.
+func releaseTrees(t *testing.T) []string {
+	t.Helper()
+	trees := strings.Fields(os.Getenv("REDLOCK_RELEASES"))
+	if len(trees) == 0 {
+		t.Fatal("REDLOCK_RELEASES names no source tree: run make compat")
+	}
+	return trees
+}
 
 // buildWorker builds the worker against the library in the source tree dir, and returns the path of the binary.
 func buildWorker(t *testing.T, dir string) string {
 	t.Helper()
 	source, err := filepath.Abs("worker/main.go")
 	must(t, err)
-	binary := filepath.Join(t.TempDir(), "worker")
-	if out, err := exec.Command("go", "-C", dir, "build", "-o", binary, source).CombinedOutput(); err != nil {
-		t.Fatalf("building against %s: %v\n%s", dir, err, out)
+	return build(t, dir, "worker", source)
+}
+
+// build builds a program into the source tree's .bin, where an unchanged binary is reused, and returns its path.
+func build(t *testing.T, dir, name, source string) string {
+	t.Helper()
+	binary, err := filepath.Abs(filepath.Join(dir, ".bin", "compat", name))
+	must(t, err)
+	cmd := exec.Command("go", "-C", dir, "build", "-buildvcs=false", "-ldflags=-s", "-o", binary, source)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("building %s against %s: %v\n%s", name, dir, err, out)
 	}
 	return binary
 }

@@ -1,8 +1,9 @@
 // Command worker operates locks on behalf of the mixed-version tests. It is built against each release, so it may use
 // only the API that all of them have.
 //
-// Its arguments are the URLs of the masters. It reads lines of the form "OPERATION KIND NAME", and answers each with a
-// number. It holds at most one lease, and exits on any unexpected error.
+// Its arguments are the URLs of the masters; without any, all settings come from the environment. It reads lines of the
+// form "OPERATION KIND NAME", and answers each with a number. It holds at most one lease, and exits on any unexpected
+// error.
 package main
 
 import (
@@ -11,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/redquorum/locks/redlock"
@@ -29,8 +31,15 @@ func main() {
 	}
 }
 
+func open(urls []string) (*redlock.Client, error) {
+	if len(urls) == 0 {
+		return redlock.OpenEnv()
+	}
+	return redlock.Open(urls, redlock.WithTTL(ttl), redlock.WithNodeTimeout(5*time.Second))
+}
+
 func serve(urls []string) error {
-	client, err := redlock.Open(urls, redlock.WithTTL(ttl), redlock.WithNodeTimeout(5*time.Second))
+	client, err := open(urls)
 	if err != nil {
 		return err
 	}
@@ -58,10 +67,8 @@ type inspector interface {
 // execute returns the fencing token for "acquire" and "try" (0 if the lock is taken), a count for "holders" and
 // "waiters", and otherwise 0.
 func (w *worker) execute(line string) (int64, error) {
-	var operation, kind, name string
-	if _, err := fmt.Sscan(line, &operation, &kind, &name); err != nil {
-		return 0, err
-	}
+	operation, rest, _ := strings.Cut(line, " ")
+	kind, name, _ := strings.Cut(rest, " ")
 	locker, lock := w.lock(kind, name)
 	if locker == nil {
 		return 0, errors.New("unknown kind")
@@ -80,6 +87,13 @@ func (w *worker) execute(line string) (int64, error) {
 		return token, err
 	case "extend":
 		return 0, w.lease.Extend(ctx, ttl)
+	case "verify":
+		return 0, w.lease.Verify(ctx)
+	case "do":
+		return 0, redlock.Do(ctx, locker, func(context.Context) error { return nil })
+	case "health":
+		_, err := w.client.Health(ctx)
+		return 0, err
 	case "release":
 		return 0, w.lease.Release(ctx)
 	case "holders", "waiters":

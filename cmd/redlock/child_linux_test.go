@@ -21,7 +21,7 @@ func TestChild_DiesWithParent(t *testing.T) {
 	server, clock := redistest.StartStill(t, now)
 	nodes := []string{server.Addr}
 	path, _ := tempPath(t, "stamps")
-	r := start(t, nodes, "run", "--ttl", "1m", "--node-timeout", "3s", "job", "--", program(stampName), path)
+	r := start(t, nodes, "run", "--ttl", "1m", "job", "--", program(stampName), path)
 	redistest.Eventually(t, "the command runs", exists(path))
 	time.Sleep(500 * time.Millisecond) // exiting threads must not trigger Pdeathsig
 	before := fileSize(t, path)

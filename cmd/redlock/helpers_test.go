@@ -50,7 +50,7 @@ func startWithEnv(t *testing.T, env, nodes []string, args ...string) *cliProcess
 
 // redlockCommand prepares a redlock subprocess. GORACE shortens the race detector's one-second sleep at exit.
 func redlockCommand(nodes []string, args ...string) *exec.Cmd {
-	if len(args) > 0 && args[0] == "run" && !slices.Contains(args, "--ttl") { // tolerate a busy machine
+	if len(args) > 0 && args[0] == "run" { // tolerate a busy machine
 		args = append([]string{"run", "--node-timeout", "3s"}, args[1:]...)
 	}
 	cmd := exec.Command(program(redlockName), args...)

@@ -96,7 +96,7 @@ func TestWatchdog_ToleratesShortOutage(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	begun, touch := tempPath(t, "begun")
 	on, goOn := tempPath(t, "on")
-	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--node-timeout", "3s", "--kill-after", "500ms", "job", "--",
+	r := start(t, redistest.URLs(servers), "run", "--ttl", ttl.String(), "--kill-after", "500ms", "job", "--",
 		"sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done; exit 3")
 	redistest.Eventually(t, "the command runs", exists(begun))
 	freezeAfterExtension(t, servers, ttl)

@@ -172,11 +172,10 @@ func TestRun_NoQuorum(t *testing.T) {
 		s.Kill()
 	}
 	start(t, nodes, "run", "--wait", "0", "job", "--", "true").expect(69, 1, "no quorum")
-	start(t, nodes, "run", "--wait", "300ms", "job", "--", "true").expect(69, 1, "wait expired: no quorum")
+	start(t, nodes, "run", "--wait", "300ms", "job", "--", "true").expectText(69, "wait expired: no quorum")
 	start(t, nodes, "run", "--wait", "0", "job", "--", "no-such-command").expect(127, 1, "no-such-command") // before the lock
 
-	r := start(t, nodes, "run", "--wait", "2s", "job", "--", "true")
-	r.expect(69, 2, "redlock: waiting: ")
+	r := interruptWait(t, nodes, "no quorum")
 	if strings.Contains(r.stderr.String(), "secret") {
 		t.Errorf("stderr shows the password: %q", r.stderr.String())
 	}
@@ -204,7 +203,18 @@ func TestRun_AuthAdvice(t *testing.T) {
 	if strings.Contains(r.stderr.String(), "trying again") {
 		t.Errorf("stderr is %q", r.stderr.String())
 	}
-	start(t, mixed, "run", "--wait", "2s", "job", "--", "true").expect(69, 2, "; check user and password\n")
+	interruptWait(t, mixed, "; check user and password\n")
+	start(t, mixed, "run", "--wait", "2s", "job", "--", "true").expectText(69, "wait expired")
+}
+
+// interruptWait ends a run once it has said why it is waiting, and checks that the reason contains text.
+func interruptWait(t *testing.T, nodes []string, text string) *cliProcess {
+	t.Helper()
+	r := start(t, nodes, "run", "job", "--", "true")
+	redistest.Eventually(t, "it waits", func() bool { return strings.Contains(r.stderr.String(), "redlock: waiting: ") })
+	_ = r.cmd.Process.Signal(syscall.SIGTERM)
+	r.expect(exitSignal+int(syscall.SIGTERM), 2, text)
+	return r
 }
 
 func TestRun_WarnsOfEvenNodeCount(t *testing.T) {

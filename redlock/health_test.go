@@ -2,9 +2,13 @@ package redlock_test
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -135,6 +139,56 @@ func TestHealth_RemembersKnownMasters(t *testing.T) {
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		locktest.WantHeld(t, l, locktest.Validity(time.Minute))
 	})
+}
+
+func TestHealth_MasterMustAcceptWrites(t *testing.T) {
+	t.Parallel()
+	for reply, refuse := range map[string]func(ctx context.Context, db *redis.Client){
+		"OOM":        func(ctx context.Context, db *redis.Client) { db.ConfigSet(ctx, "maxmemory", "1") },
+		"NOREPLICAS": func(ctx context.Context, db *redis.Client) { db.ConfigSet(ctx, "min-replicas-to-write", "1") },
+		"MISCONF": func(ctx context.Context, db *redis.Client) {
+			_ = os.Mkdir(filepath.Join(db.ConfigGet(ctx, "dir").Val()["dir"], "dump.rdb"), 0o700) // so that saving fails
+			db.ConfigSet(ctx, "save", "3600 1")
+			db.BgSave(ctx)
+		},
+	} {
+		t.Run(reply, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 1)
+			c, db := locktest.Open(t, servers), servers[0].DB
+			refuse(t.Context(), db)
+			redistest.Eventually(t, "writes are refused", func() bool { return db.Set(t.Context(), "x", 1, 0).Err() != nil })
+			_, lockErr := c.Mutex("a").TryAcquire(t.Context())
+			all, err := c.Health(t.Context())
+			if lockErr == nil && reply == "NOREPLICAS" { // Redis 6 does not apply the setting to scripts
+				locktest.WantErr(t, err, nil)
+				return
+			}
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+			if all[0].Votes() || !strings.Contains(err.Error(), reply) {
+				t.Errorf("%v: %+v", err, all)
+			}
+		})
+	}
+}
+
+// A write would prolong a quarantine, because the master could no longer tell a restart from a flush.
+func TestHealth_ChangesNothingWithoutGuard(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	c := locktest.OpenURLs(t, []string{s.Addr}, redlock.WithRestartGuard(false))
+	changes := func() string {
+		return s.DB.InfoMap(t.Context(), "persistence").Item("Persistence", "rdb_changes_since_last_save")
+	}
+	for range 2 {
+		before := changes()
+		_, err := c.Health(t.Context())
+		locktest.WantErr(t, err, nil)
+		if after := changes(); after != before {
+			t.Errorf("%s changes before Health, and %s after", before, after)
+		}
+		s.DB.Set(t.Context(), node.NewRestartGuard("lock", 0, 0).DetectedAt, 1, 0)
+	}
 }
 
 // A readiness probe may come before the first lock.

@@ -64,6 +64,7 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 		{"missing rights", "redis://poor:p@" + limited.Addr, exitFailures, "does not give this user all rights that locks need"},
 		{"missing channels", "redis://deaf:p@" + limited.Addr, exitFailures, minimalACL},
 		{"a master that is down", "redis://127.0.0.1:" + redistest.FreePort(t), exitFailures, "gives no usable answer"},
+		{"no memory", one("--maxmemory", "1"), exitFailures, "refuses writes"},
 		{"a Sentinel", "redis://" + sentinel, exitFailures, "the port of a Sentinel"},
 		{"no TLS", strings.Replace(healthy[2], "redis:", "rediss:", 1), exitFailures, "use redis://"},
 		{"eviction", one("--maxmemory-policy", "allkeys-lru"), exitFailures, "may evict keys"},

@@ -47,9 +47,9 @@ var commands = map[string]func(s *store, args []string) any{
 	// Strings.
 	"GET":  func(s *store, args []string) any { return s.getString(args[0]) },
 	"MGET": func(s *store, keys []string) any { return mapKeys(keys, s.getString) },
-	"SET": func(s *store, args []string) any { // KEY VALUE [NX] [PX TTL]
+	"SET": func(s *store, args []string) any { // KEY VALUE [NX | XX] [PX TTL]
 		e, options := entry{text: args[1]}, args[2:]
-		if slices.Contains(options, "NX") && s.has(args[0]) {
+		if slices.Contains(options, "NX") && s.has(args[0]) || slices.Contains(options, "XX") && !s.has(args[0]) {
 			return nil
 		}
 		if i := slices.Index(options, "PX"); i >= 0 {

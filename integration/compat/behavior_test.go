@@ -22,7 +22,7 @@ const prelude = `call() {
 	kinds=$1 name=$2
 	shift 2
 	for kind in $kinds; do
-		for operation; do printf '%s %s %s\n' "$operation" "$kind" "$name"; done
+		for operation; do printf '%s %s %s\n' "$operation" "$kind" "$name"; done;
 	done | worker >/dev/null
 }
 `

@@ -16,7 +16,7 @@ import (
 // the ACL permission for INFO.
 type NodeHealth struct {
 	Node       string        // as in NodeVote
-	Err        error         // why there is no usable reply; the fields below are zero then
+	Err        error         // why it is unreachable or refuses writes; the fields below are zero then
 	Latency    time.Duration // round-trip time
 	Skew       time.Duration // its clock minus the local clock, accurate to half of Latency
 	Silent     time.Duration // remaining quarantine; see WithRestartGuard
@@ -34,8 +34,8 @@ type NodeHealth struct {
 	Mismatch *MismatchEvent
 }
 
-// Votes reports whether the master currently votes: it is reachable, not quarantined and not a replica. Unlike the
-// Votes fields of errors and events, it does not refer to any operation.
+// Votes reports whether the master currently votes: it is reachable, accepts writes, and is neither quarantined nor a
+// replica. Unlike the Votes fields of errors and events, it does not refer to any operation.
 func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Role != "slave" }
 
 // Health probes every master and returns the results in the configured order. It acquires no lock and takes at most a

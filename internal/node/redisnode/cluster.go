@@ -126,7 +126,8 @@ func (n *Node) reloadSlotsUntil(ctx context.Context) {
 }
 
 // probeCluster answers a probe for the whole cluster, since locks live on all of its shards. The reply is that of the
-// shard behind q, with the least safe settings of any shard. If a shard does not answer, the probe fails.
+// shard behind q, with the least safe settings of any shard. If a shard does not answer or refuses writes, the
+// probe fails.
 func probeCluster(cluster clusterClient, q *sendQueue, c *node.Call) {
 	ctx, cancel := context.WithTimeout(q.ctx, 3*q.timeout) // before the round times out, so that it can name the shard
 	defer cancel()
@@ -135,6 +136,9 @@ func probeCluster(cluster clusterClient, q *sendQueue, c *node.Call) {
 	err := forEachShard(ctx, cluster, func(shard *redis.Client) error {
 		text, err := shard.Info(ctx).Result()
 		if err != nil && !isServerError(err) { // INFO may be denied
+			return fmt.Errorf("shard %s: %w", shard.Options().Addr, err)
+		}
+		if err := checkWritable(ctx, shard); err != nil {
 			return fmt.Errorf("shard %s: %w", shard.Options().Addr, err)
 		}
 		mu.Lock()
@@ -148,6 +152,16 @@ func probeCluster(cluster clusterClient, q *sendQueue, c *node.Call) {
 		return
 	}
 	q.put(&node.Call{Op: c.Op, To: clusterProbe{c, infos}})
+}
+
+// checkWritable returns the reply of a shard that refuses writes. It needs no key in the shard's slots, because a server
+// rejects a script with a shebang as it would a write. Redis 6 cannot compile such a script, so it always passes.
+func checkWritable(ctx context.Context, shard *redis.Client) error {
+	err := shard.Eval(ctx, "#!lua\nreturn 1", nil).Err()
+	if replyContains(err, "MISCONF") || replyContains(err, "OOM ") || replyContains(err, "NOREPLICAS") {
+		return err
+	}
+	return nil
 }
 
 // clusterProbe receives one shard's reply to a probe, and passes it on as that of the cluster.

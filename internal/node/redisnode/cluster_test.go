@@ -201,10 +201,19 @@ func TestCluster_ProbeReportsWorstShard(t *testing.T) {
 	want("maxmemory_policy", "noeviction")
 	want("aof_enabled", "1")
 	other := servers[0] // the shard that does not run the probe
-	if other.Calls("eval") > 0 {
+	if other.Calls("time") > 0 {
 		other = servers[1]
 	}
 
+	if other.DB.Eval(t.Context(), "#!lua\nreturn 1", nil).Err() == nil { // Redis 7 or later
+		for setting, reply := range map[string]string{"maxmemory": "OOM", "min-replicas-to-write": "NOREPLICAS"} {
+			other.DB.ConfigSet(t.Context(), setting, "1")
+			if err := probe().Err; !replyContains(err, reply) {
+				t.Errorf("%v, want %s", err, reply)
+			}
+			other.DB.ConfigSet(t.Context(), setting, "0")
+		}
+	}
 	other.DB.ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru")
 	want("maxmemory_policy", "allkeys-lru")
 	other.DB.ConfigSet(t.Context(), "appendonly", "no")

@@ -63,17 +63,22 @@ func TestRecipe_DeadlinesWasteNoPermit(t *testing.T) {
 
 // withPermits is the recipe of primitives.md for a job that needs n permits.
 func withPermits(ctx context.Context, client *redlock.Client, n int, work workFunc) error {
-	turn, err := client.Mutex("gpus:turn", redlock.WithAutoExtend(true)).Acquire(ctx)
+	turn, err := client.Mutex("gpus:turn", redlock.WithAutoExtend(true), redlock.WithFair(true)).Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = turn.Release(ctx) }()
+	// If the turn is lost, another job starts to take permits, so this one must give its own back.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(turn.Context(), func() { cancel(context.Cause(turn.Context())) })
 	var take func(ctx context.Context) error
 	take = func(ctx context.Context) error {
 		if n > 0 {
 			n--
 			return redlock.Do(ctx, client.Semaphore("gpus", 4), take)
 		}
+		stop()
 		_ = turn.Release(ctx)
 		return work(ctx)
 	}
@@ -114,6 +119,35 @@ func TestRecipe_SeveralPermitsDoNotDeadlock(t *testing.T) {
 		}
 		if err := withPermits(ctx, fake.Client(), 5, nil); !errors.Is(err, redlock.ErrWouldDeadlock) {
 			t.Errorf("5 of 4 permits: error %v, want %v", err, redlock.ErrWouldDeadlock)
+		}
+	})
+}
+
+// Two jobs that both take permits can each end up with two of the four, and wait forever for a third.
+func TestRecipe_SeveralPermitsSurviveLostTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		results := make(chan error, 3)
+		start := func(n int, takes time.Duration) {
+			go func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				results <- withPermits(ctx, fake.Client(), n, func(context.Context) error {
+					time.Sleep(takes)
+					return nil
+				})
+			}()
+			time.Sleep(workTime)
+		}
+		start(3, 10*workTime) // leaves one permit
+		start(3, workTime)    // takes it, and waits for more
+		fake.Lose("gpus:turn")
+		start(3, workTime)
+		if err := <-results; !errors.Is(err, redlock.ErrLeaseLost) {
+			t.Errorf("the job that lost its turn: error %v, want %v", err, redlock.ErrLeaseLost)
+		}
+		if err := errors.Join(<-results, <-results); err != nil {
+			t.Error(err)
 		}
 	})
 }

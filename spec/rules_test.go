@@ -113,7 +113,7 @@ func TestRules_WholeQuarantineRefusesRaise(t *testing.T) {
 		l := locktest.Acquire(t, c.RWMutex("a", redlock.WithTTL(time.Minute)).Reader())
 		time.Sleep(time.Millisecond)
 		raise := c.Sent(node.Acquire)[0].Op
-		raise.Kind, raise.Token, raise.Cache = node.Raise, int64(l.Token())+1, nil
+		raise.Kind, raise.Token = node.Raise, int64(l.Token())+1
 		cl.Nodes[0].Stop()
 		cl.Nodes[0].Start()
 		_, _ = c.Health(t.Context())

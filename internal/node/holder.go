@@ -14,11 +14,11 @@ const ReleasedPrefix = "released:"
 const idLen = 36
 
 // Labeled joins an ID and an optional label into a holder.
-func Labeled(id, label string) (holder string) {
+func Labeled(id []byte, label string) (holder string) {
 	if label == "" {
-		return id
+		return string(id)
 	}
-	return id + " " + label
+	return string(id) + " " + label
 }
 
 // IDOf returns the ID of a holder, without its label.

@@ -9,8 +9,8 @@ import (
 func TestHolder_Label(t *testing.T) {
 	const id = "0198c0de-0000-7000-8000-000000000000"
 	for _, tt := range []struct{ holder, want string }{
-		{node.Labeled(id, "web-3 (pid 7)"), "web-3 (pid 7)"},
-		{node.Labeled(id, ""), ""},
+		{node.Labeled([]byte(id), "web-3 (pid 7)"), "web-3 (pid 7)"},
+		{node.Labeled([]byte(id), ""), ""},
 		{"a2V5IG9mIHJlZHN5bmM=", ""},
 		{"a holder of somebody else's, which is longer", ""},
 	} {

@@ -110,11 +110,9 @@ func (k Keys) For(p Primitive) Keys {
 	return k
 }
 
-// Tombstone returns the key that blocks delayed calls of a holder after its release or rollback.
-func (k Keys) Tombstone(holder string) string {
-	var b strings.Builder
-	b.Grow(k.derivedLen("gone:") + len(holder))
-	return k.writeDerived(&b, "gone:", holder)
+// AppendTombstone appends to b the key that blocks delayed calls of a holder after its release or rollback.
+func (k *Keys) AppendTombstone(b []byte, holder string) []byte {
+	return k.appendDerived(b, "gone:", holder)
 }
 
 // derived is the destination and the kind of a key to derive.
@@ -125,31 +123,23 @@ type derived struct {
 
 // derive builds the given keys. They share one allocation, because locks are often created on hot paths.
 func (k *Keys) derive(all ...derived) {
-	var b strings.Builder
-	size := 0
+	b, ends := make([]byte, 0, 512), make([]int, 0, 8) // usually large enough to stay on the stack
 	for _, d := range all {
-		size += k.derivedLen(d.kind)
+		b = k.appendDerived(b, d.kind, "")
+		ends = append(ends, len(b))
 	}
-	b.Grow(size)
-	for _, d := range all {
-		*d.key = k.writeDerived(&b, d.kind, "")
+	text, from := string(b), 0
+	for i, to := range ends {
+		*all[i].key, from = text[from:to], to
 	}
 }
 
-// derivedLen returns an upper bound for the length of a derived key.
-func (k *Keys) derivedLen(kind string) int {
-	return len("{}") + len(k.tag) + len(namespace) + len(kind) + len(":") + len(k.Lock)
-}
-
-// writeDerived appends a derived key to b and returns it. id distinguishes several keys of one kind.
-func (k *Keys) writeDerived(b *strings.Builder, kind, id string) string {
-	from := b.Len()
-	for _, part := range [...]string{"{", k.tag, "}", namespace, kind, id} {
-		b.WriteString(part)
-	}
+// appendDerived appends a derived key to b. id distinguishes several keys of one kind.
+func (k *Keys) appendDerived(b []byte, kind, id string) []byte {
+	b = append(append(append(b, '{'), k.tag...), "}"+namespace...)
+	b = append(append(b, kind...), id...)
 	if k.tag != k.Lock {
-		b.WriteByte(':')
-		b.WriteString(k.Lock)
+		b = append(append(b, ':'), k.Lock...)
 	}
-	return b.String()[from:]
+	return b
 }

@@ -29,7 +29,7 @@ func TestNewKeys_RejectsDerivedKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{victim.Fence, victim.Tombstone("holder"), "{a}:redlock:anything"} {
+	for _, name := range []string{victim.Fence, string(victim.AppendTombstone(nil, "holder")), "{a}:redlock:anything"} {
 		if k, err := node.NewKeys("", name); err == nil {
 			t.Errorf("NewKeys of %q gave %q", name, k.Lock)
 		}
@@ -53,7 +53,7 @@ func FuzzKeys(f *testing.F) {
 		if err != nil {
 			return
 		}
-		mine := []string{k.Lock, k.Fence, k.Tombstone(holder)}
+		mine := []string{k.Lock, k.Fence, string(k.AppendTombstone(nil, holder))}
 		for _, key := range mine {
 			if hashslot.Of(key) != hashslot.Of(k.Lock) {
 				t.Errorf("%q and %q are in different slots", key, k.Lock)
@@ -64,7 +64,7 @@ func FuzzKeys(f *testing.F) {
 			return
 		}
 		for _, a := range mine {
-			for _, b := range []string{o.Lock, o.Fence, o.Tombstone(holder)} {
+			for _, b := range []string{o.Lock, o.Fence, string(o.AppendTombstone(nil, holder))} {
 				if a == b {
 					t.Errorf("names %q and %q share the key %q", name, other, a)
 				}
@@ -100,7 +100,7 @@ func FuzzParseKey_InvertsNewKeys(f *testing.F) {
 				}
 			}
 		}
-		for _, key := range []string{m.Fence, m.Waiters, s.Issued, m.Tombstone("holder"), node.RecordKey(prefix)} {
+		for _, key := range []string{m.Fence, m.Waiters, s.Issued, string(m.AppendTombstone(nil, "holder")), node.RecordKey(prefix)} {
 			if ref, ok := node.ParseKey(prefix, key); ok {
 				t.Errorf("ParseKey(%q, %q) = %v, want no lock", prefix, key, ref)
 			}

@@ -1,9 +1,6 @@
 package node
 
-import (
-	"sync"
-	"time"
-)
+import "time"
 
 // Kind is the type of an [Op].
 type Kind uint8
@@ -76,33 +73,39 @@ type Ticket struct {
 	Channel string // the pub/sub channel for wake-ups
 	Fair    bool   // mutex: grant in FIFO order, as the other primitives always do
 	New     bool   // no node has seen it yet
-	// Number orders the queue, lowest first, with ties broken by Waiter. If it is 0, the node assigns a number above
-	// all that it knows.
-	Number int64
 	// Settled means that Number is final: for a fair ticket, a majority has stored it. An unsettled ticket ranks behind
 	// all others.
 	Settled bool
+	// Number orders the queue, lowest first, with ties broken by Waiter. If it is 0, the node assigns a number above
+	// all that it knows.
+	Number int64
 }
 
-// Op is the operation that a round sends to every node. It must not be modified once sent.
+// Op is the operation that a round sends to every node. It must not be modified once sent. Every round
+// allocates one, so the small fields are grouped to avoid padding.
 type Op struct {
 	Kind      Kind
 	Primitive Primitive
-	Keys      []Keys // sorted, unique and not empty; only a Mutex has several, which are locked atomically
+
+	Fair              bool // Acquire without a ticket: grant only if there are no waiters
+	Exact, Ranked     bool // see Slot
+	Rollback          bool // the Release undoes a refused attempt; for a mutex, it wakes only waiters that it blocked
+	ForceTombstone    bool // see TombstoneTTL
+	Long              bool // the lock may be long, so the operation maintains the node's index; requires a Guard
+	RestartQuarantine bool // Check: restart a quarantine that was detected by a client whose clock is ahead
+
+	Keys []Keys // sorted, unique and not empty; only a Mutex has several, which are locked atomically
 
 	// Permits is the size of a Semaphore as configured by this holder. An Acquire takes Slot or the next free one. With
 	// Ranked and few free slots, it takes the one for its position in the queue. With Exact, it takes Slot or fails,
 	// moving there if it holds another. A Release with Slot -1 matches any slot.
 	Permits int
 	Slot    int
-	Exact   bool
-	Ranked  bool
 
 	// Ticket is the waiter's ticket, or nil. A refused Acquire stores it and a granted one removes it. A Release that
 	// frees the lock restores it, because the waiter keeps waiting.
 	Ticket  *Ticket
 	Tickets []*Ticket // Renew: one client's tickets, in ascending order
-	Fair    bool      // Acquire without a ticket: grant only if there are no waiters
 
 	Holder     string        // the ID of the attempt, opaque to nodes
 	TTL        time.Duration // Acquire, Extend, Repair: the lock's TTL, in whole milliseconds
@@ -113,8 +116,7 @@ type Op struct {
 	// TombstoneTTL, if positive, makes a Release leave a tombstone, which refuses a delayed Acquire or Repair of the
 	// same holder. If the Release finds the lock, that call has already arrived and no tombstone is left, unless
 	// ForceTombstone indicates that there may be more than one.
-	TombstoneTTL   time.Duration
-	ForceTombstone bool
+	TombstoneTTL time.Duration
 
 	// Replaces makes the Acquire of a Mutex take over from this holder, whose tombstone then lives for ReplacedTTL.
 	Replaces    string
@@ -130,10 +132,6 @@ type Op struct {
 	Lifetime time.Duration
 	// Resolution, unless it is zero, makes a Check resolve the node's quarantine.
 	Resolution Resolution
-	// RestartQuarantine makes a Check restart a quarantine that was detected by a client whose clock is ahead.
-	RestartQuarantine bool
-	// Long means that the lock may be long, so the operation maintains the node's index. It requires a Guard.
-	Long bool
 	// Page is the previous page for ListLong, and the page to store for CopyLong. Both start with an empty one.
 	Page *Page
 	// Destination is the record that the node must have for a CopyLong to succeed.
@@ -141,35 +139,11 @@ type Op struct {
 
 	// Card is what a Roster stores. If it is nil, the Roster only reads.
 	Card *Card
-
-	// Rollback marks the Release of a refused attempt. For a mutex, it wakes only waiters that it may have blocked.
-	Rollback bool
-
-	// Cache, if set, lets the nodes share the arguments that they build. They do not depend on Guard or Long;
-	// a copy that differs in anything else must not keep it.
-	Cache *ArgCache
 }
 
 // Resolution tells a quarantined node when it may vote again.
 type Resolution struct {
-	Expected    Record        // the node ignores the resolution unless this is still its record
+	Expected    Record        // the node ignores the resolution unless this is still its record, apart from LENGTH
 	EndsIn      time.Duration // how much longer the quarantine lasts
 	LongestLost time.Duration // the longest lifetime of the locks that the node may have lost
-}
-
-// ArgCache holds the script arguments of one [Op], so that they are built once for all nodes. It is safe for concurrent
-// use.
-type ArgCache struct {
-	once sync.Once
-	args []any
-}
-
-// Args returns build(op), from op.Cache if there is one. The caller must not modify the result.
-func (op *Op) Args(build func(*Op) []any) []any {
-	c := op.Cache
-	if c == nil {
-		return build(op)
-	}
-	c.once.Do(func() { c.args = build(op) })
-	return c.args
 }

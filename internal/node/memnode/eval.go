@@ -14,8 +14,8 @@ import (
 // interpreter runs scripts like a Redis server, one at a time.
 type interpreter struct {
 	state *lua.LState
-	store *store // of the master whose script runs
-	keys  []any  // declared by the running script
+	store *store   // of the master whose script runs
+	keys  []string // declared by the running script
 }
 
 // interpreters is a free list shared by all masters, since creating an interpreter costs as much as many script runs.
@@ -71,7 +71,7 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, args := script.Split(new(script.Writer).Batch(ops, false))
+	keys, args := new(script.Command).Set(false, ops...).Inputs()
 	in.store, in.keys = s, keys
 	in.state.SetGlobal("KEYS", stringTable(keys))
 	in.state.SetGlobal("ARGV", stringTable(args))
@@ -93,7 +93,7 @@ func (in *interpreter) call(state *lua.LState) int {
 		state.RaiseError("unknown command %s", state.CheckString(1))
 	}
 	for _, key := range keysOf(state.CheckString(1), args) {
-		if !slices.Contains(in.keys, any(key)) {
+		if !slices.Contains(in.keys, key) {
 			state.RaiseError("undeclared key %s", key)
 		}
 	}
@@ -114,17 +114,10 @@ func keysOf(command string, args []string) []string {
 }
 
 // stringTable converts args to a table of strings, as Redis does for KEYS and ARGV.
-func stringTable(args []any) *lua.LTable {
+func stringTable(args []string) *lua.LTable {
 	table := &lua.LTable{Metatable: lua.LNil}
 	for _, arg := range args {
-		switch v := arg.(type) {
-		case string:
-			table.Append(lua.LString(v))
-		case int64:
-			table.Append(lua.LString(strconv.FormatInt(v, 10)))
-		case int:
-			table.Append(lua.LString(strconv.Itoa(v)))
-		}
+		table.Append(lua.LString(arg))
 	}
 	return table
 }

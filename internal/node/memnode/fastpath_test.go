@@ -35,7 +35,7 @@ func TestBatch_FastPathLeavesRulesToGeneralScript(t *testing.T) {
 	}{
 		"no rule":            {},
 		"holder":             {key: a.Lock, value: entry{text: "other"}},
-		"tombstone":          {key: a.Tombstone("holder")},
+		"tombstone":          {key: string(a.AppendTombstone(nil, "holder"))},
 		"reservation":        {key: a.Reservation, value: entry{text: "waiter"}},
 		"copy":               {key: a.Copies, value: entry{set: []member{{name: "W other", score: after(ttl)}}}},
 		"quarantine":         {key: guard.Record, value: entry{text: id + " told " + counter(0) + " 5000"}},

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node/script"
 )
 
 // clientConn adapts a wrapped client to conn. Flush runs the buffered commands as one go-redis pipeline and blocks
@@ -43,11 +45,11 @@ func (n *Node) newClientConn(q *sendQueue, shard *redis.Client) (conn, error) {
 	return &clientConn{Pipeliner: n.client.Pipeline(), ctx: q.ctx, node: n, replies: replies}, nil
 }
 
-// Send buffers a command. It copies args, because a user's hook may retain the command.
-func (c *clientConn) Send(name string, args ...any) error {
-	cmd := noRetryCmd{redis.NewCmd(c.ctx, append([]any{name}, args...)...)}
+// Send buffers a command.
+func (c *clientConn) Send(command *script.Command) {
+	cmd := noRetryCmd{redis.NewCmd(c.ctx, command.Words()...)}
 	c.sent = append(c.sent, cmd)
-	return c.Process(c.ctx, cmd) // only queues the command
+	_ = c.Process(c.ctx, cmd) // only queues the command
 }
 
 // Flush runs the buffered commands under the node timeout, since the client's own timeouts and retries may take far

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -22,7 +23,7 @@ type lossyConn struct {
 }
 
 func (c *lossyConn) Write(p []byte) (int, error) {
-	c.lose = bytes.Contains(p, []byte("INCR"))
+	c.lose = bytes.Contains(p, []byte("runs"))
 	return c.Conn.Write(p)
 }
 
@@ -65,9 +66,10 @@ func TestClientConn_DisablesClusterRetries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = errors.Join(p.Send("INCR", "runs"), p.Flush())
-	if runs := servers[0].DB.Get(t.Context(), "runs").Val(); runs != "1" || err == nil {
-		t.Errorf("ran %s times with error %v, want once with an error", runs, err)
+	p.Send(new(script.Command).Set(true, op(node.Acquire, "runs", "a")))
+	err = p.Flush()
+	if runs := servers[0].Calls("eval"); runs != 1 || err == nil {
+		t.Errorf("ran %d times with error %v, want once with an error", runs, err)
 	}
 }
 

@@ -62,7 +62,7 @@ func (r *ServerRegistry) identify(ctx context.Context, conn *redis.Conn, n *Node
 	guard := r.activeGuard()
 	check := &node.Op{Kind: node.Check, Guard: guard, Floor: time.Now().UnixMicro()}
 	p := conn.Pipeline()
-	checked := p.Do(ctx, new(script.Writer).Command(check, true)...)
+	checked := p.Do(ctx, new(script.Command).Set(true, check).Words()...)
 	crossed := probeKeys(ctx, p, node.RecordKey(r.Prefix), r.sampleKey(0), r.sampleKey(1))
 	_, _ = p.Exec(ctx) // each command has its own error
 	reply, err := checked.Result()

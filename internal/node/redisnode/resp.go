@@ -12,54 +12,48 @@ import (
 	"github.com/redquorum/locks/internal/node/script"
 )
 
-// writeBufferSize holds two full batches. With its fixed 4 KiB, redigo would need several system calls for each.
+// writeBufferSize holds two full batches, so that each needs at most one system call.
 const writeBufferSize = 32 << 10
 
-// nodeConn is a node's dedicated connection: a session that redigo has taken over from go-redis after the handshake.
+// nodeConn is a node's dedicated connection: a session that was taken over from go-redis after the handshake. Commands
+// are written to the socket as they are encoded, and redigo parses the replies.
 type nodeConn struct {
-	redigo.Conn
 	*session
+	in     redigo.Conn
 	out    *bufio.Writer
 	node   *Node
 	record node.Record // of the server at login; empty if it does not tell
 }
 
 func (n *Node) newNodeConn(s *session, record node.Record) *nodeConn {
-	out := bufio.NewWriterSize(s.Conn, writeBufferSize)
-	return &nodeConn{redigo.NewConn(redigoSocket{s.Conn, out}, 0, 0), s, out, n, record}
+	return &nodeConn{s, redigo.NewConn(redigoSocket{s.Conn}, 0, 0), bufio.NewWriterSize(s.Conn, writeBufferSize), n, record}
 }
 
-// Flush writes both buffers. Like redigo, it closes the connection on failure, so that Receive fails too.
+// Send buffers a command. The buffer keeps any error for Flush.
+func (c *nodeConn) Send(command *script.Command) {
+	_, _ = c.out.Write(command.AppendRESP(c.out.AvailableBuffer()))
+}
+
+// Flush writes the buffered commands. On failure it closes the socket, so that Receive fails too.
 func (c *nodeConn) Flush() error {
-	err := c.Conn.Flush()
-	if err == nil {
-		err = c.out.Flush()
-	}
+	err := c.out.Flush()
 	if err != nil {
-		_ = c.Conn.Close()
+		_ = c.in.Close()
 	}
 	return err
 }
 
 // Receive returns the next reply as go-redis would: a bulk string as a string, and an error reply as a redis.Error.
 func (c *nodeConn) Receive() (any, error) {
-	reply, err := c.Conn.Receive()
+	reply, err := c.in.Receive()
 	if e, ok := errors.AsType[redigo.Error](err); ok {
 		err = script.ReplyError(e)
 	}
 	return bytesToStrings(reply), c.node.addRemedy(err)
 }
 
-// Close closes the session.
-func (c *nodeConn) Close() error { return c.session.Close() }
-
 // redigoSocket is the connection as redigo sees it.
-type redigoSocket struct {
-	net.Conn
-	out *bufio.Writer
-}
-
-func (s redigoSocket) Write(p []byte) (int, error) { return s.out.Write(p) }
+type redigoSocket struct{ net.Conn }
 
 // SetReadDeadline is a no-op, because redigo would reset the deadline before each reply.
 func (redigoSocket) SetReadDeadline(time.Time) error { return nil }

@@ -3,19 +3,12 @@ package script
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/redquorum/locks/internal/node"
 )
 
 // maxBatch bounds the operations of a batch, so that it blocks a master for about a millisecond if all are contended.
 const maxBatch = 32
-
-// The number of keys at the start of a row.
-const (
-	acquireKeys = 7
-	releaseKeys = 4
-)
 
 var batch = fromText(strings.NewReplacer(
 	"ACQUIRE_SCRIPT", asFunction(scripts[node.Mutex][node.Acquire]),
@@ -63,68 +56,57 @@ func canJoinBatch(op *node.Op, others []*node.Op) bool {
 	return true
 }
 
-// rowOf returns the keys and arguments of op, in the order of the columns of mutex/batch.lua.
-func rowOf(op *node.Op) []any {
-	k := &op.Keys[0]
-	if op.Kind == node.Release {
-		return []any{k.Lock, k.Reservation, k.Queue, k.Waiters, op.Holder}
-	}
-	return []any{
-		k.Fence, k.Tombstone(op.Holder), k.Reservation, k.Copies, k.Lock, k.Queue, k.Waiters, op.Holder, op.Floor,
-	}
-}
+// The columns of mutex/batch.lua.
+var (
+	acquireKeys = lookUp(keysByName, "mutex/batch", "counters, tombstone, reservations, copies, locks, queues, waiters")
+	acquireArgs = lookUp(argsByName, "mutex/batch", "holder, clientMicros")
+	releaseKeys = lookUp(keysByName, "mutex/batch", "locks, reservations, queues, waiters")
+	releaseArgs = lookUp(argsByName, "mutex/batch", "holder")
+)
 
 // settings are the arguments that the acquires of a batch often share.
-type settings struct {
-	ttl, counterTTL time.Duration
-	channel         string
-}
+var settings = concat(lookUp(argsByName, "mutex/batch", "ttl, counterTTL, channel")...)
 
-func settingsOf(op *node.Op) settings {
-	s := settings{ttl: op.TTL, counterTTL: op.CounterTTL}
-	if op.Ticket != nil {
-		s.channel = op.Ticket.Channel
-	}
-	return s
+func haveSameSettings(a, b *node.Op) bool {
+	return a.TTL == b.TTL && a.CounterTTL == b.CounterTTL && ticketOf(a).Channel == ticketOf(b).Channel
 }
 
 // addBatch appends the keys and arguments of mutex/batch.lua.
-func (w *Writer) addBatch(ops []*node.Op) {
-	acquires, releases, all := make([][]any, 0, maxBatch), make([][]any, 0, maxBatch), make([]settings, 0, maxBatch)
+func (c *Command) addBatch(ops []*node.Op) {
+	acquires, releases := make([]*node.Op, 0, maxBatch), make([]*node.Op, 0, maxBatch)
 	for _, op := range ops {
-		if row := op.Args(rowOf); op.Kind == node.Acquire {
-			acquires, all = append(acquires, row), append(all, settingsOf(op))
+		if op.Kind == node.Acquire {
+			acquires = append(acquires, op)
 		} else {
-			releases = append(releases, row)
+			releases = append(releases, op)
 		}
 	}
-	if g := ops[0].Guard; len(acquires) > 0 && g.Enabled() {
-		w.addInterned(g.DetectedAt, g.Record, g.Horizon)
+	guard := ops[0].Guard
+	if len(acquires) > 0 && guard.Enabled() {
+		c.add(guard.DetectedAt, guard.Record, guard.Horizon)
 	}
-	w.addColumns(acquires, 0, acquireKeys)
-	w.addColumns(releases, 0, releaseKeys)
-	w.endKeys()
-	if len(all) > 1 && !slices.ContainsFunc(all, func(s settings) bool { return s != all[0] }) {
-		w.add(-len(all))
-		all = all[:1]
-	} else if len(all) > 0 {
-		w.add(len(all))
+	c.addColumns(acquireKeys, acquires)
+	c.addColumns(releaseKeys, releases)
+	c.endKeys()
+	if n := len(acquires); n > 0 {
+		withSettings := acquires
+		if n > 1 && !slices.ContainsFunc(acquires, func(op *node.Op) bool { return !haveSameSettings(op, acquires[0]) }) {
+			n, withSettings = -n, acquires[:1]
+		}
+		c.addInt(int64(n))
+		c.add(guard.QuarantinePolicy())
+		c.addColumns(acquireArgs, acquires)
+		for _, op := range withSettings {
+			settings(op, c)
+		}
 	}
-	if len(acquires) > 0 {
-		w.addInterned(ops[0].Guard.QuarantinePolicy())
-		w.addColumns(acquires, acquireKeys, len(acquires[0]))
-	}
-	for _, s := range all {
-		w.add(s.ttl.Milliseconds(), s.counterTTL.Milliseconds())
-		w.addInterned(s.channel)
-	}
-	w.addColumns(releases, releaseKeys, releaseKeys+1)
+	c.addColumns(releaseArgs, releases)
 }
 
-func (w *Writer) addColumns(rows [][]any, from, to int) {
-	for column := from; column < to; column++ {
-		for _, row := range rows {
-			w.args = append(w.args, row[column])
+func (c *Command) addColumns(columns []encoder, ops []*node.Op) {
+	for _, column := range columns {
+		for _, op := range ops {
+			column(op, c)
 		}
 	}
 }
@@ -137,7 +119,7 @@ func (e ReplyError) Error() string { return string(e) }
 // RedisError makes go-redis recognize it as an error reply.
 func (ReplyError) RedisError() {}
 
-// DecodeBatch appends to votes one vote for each of ops, from the reply to [Writer.Batch]. failed returns the vote of
+// DecodeBatch appends to votes one vote for each of ops, from the reply to their [Command]. failed returns the vote of
 // an operation whose reply is an error.
 func DecodeBatch(votes []node.Vote, ops []*node.Op, reply any, failed func(error) node.Vote) []node.Vote {
 	if len(ops) == 1 {

@@ -86,7 +86,7 @@ func globalsOf(f *lua.FunctionProto) (names []string) {
 
 func TestCheck_FitsUnauthenticatedLimit(t *testing.T) {
 	op := &node.Op{Kind: node.Check, Guard: node.NewRestartGuard("", time.Minute, 0)}
-	if n := len(new(Writer).Command(op, true)); n > 10 {
+	if n := len(new(Command).Set(true, op).Words()); n > 10 {
 		t.Errorf("the command has %d words, want at most 10", n)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"strconv"
 	"time"
@@ -18,8 +19,11 @@ const (
 	checkTimeout = 30 * time.Minute // only prevents a hang
 )
 
-// patient options keep a slow machine from causing timeouts, and thus retries. The TTL is below WithMaxTTL.
-var patient = []redlock.ClientOption{redlock.WithTTL(50 * time.Second), redlock.WithNodeTimeout(10 * time.Second)}
+// patient options keep a slow machine from causing timeouts, and thus retries. The TTL is below WithMaxTTL. The
+// label is fixed, because the default's length depends on the host.
+var patient = []redlock.ClientOption{
+	redlock.WithTTL(50 * time.Second), redlock.WithNodeTimeout(10 * time.Second), redlock.WithLabel("web-3 (pid 4711)"),
+}
 
 // A checker prints counts and collects those that exceed their limits.
 type checker struct {
@@ -52,48 +56,56 @@ func checkCounts(ctx context.Context, out io.Writer) error {
 // uncontended checks a lone caller on one master. With more, the counts depend on the order of the replies.
 func (c *checker) uncontended(ctx context.Context) error {
 	for _, variant := range []struct {
-		name   string
-		open   func([]string) (peer, error)
-		allocs float64
+		name string
+		open func([]string) (peer, error)
 	}{
-		{ours, openRedlock(patient...), 55},
-		{oursGuarded, openGuarded(patient...), 55},
+		{ours, openRedlock(patient...)},
+		{oursGuarded, openGuarded(patient...)},
 	} {
-		commands, allocs, err := countUncontended(ctx, variant.open)
+		perLock, err := countUncontended(ctx, variant.open)
 		if err != nil {
 			return fmt.Errorf("%s: %w", variant.name, err)
 		}
-		c.atMost("commands per lock, "+variant.name, commands, 2.05)
-		c.atMost("allocations per lock, "+variant.name, allocs, variant.allocs)
+		c.atMost("commands per lock, "+variant.name, perLock.commands, 2.05)
+		c.atMost("allocations per lock, "+variant.name, perLock.allocs, 35)
+		c.atMost("bytes allocated per lock, "+variant.name, perLock.bytes, 3500)
 	}
 	return nil
 }
 
-func countUncontended(ctx context.Context, open func([]string) (peer, error)) (commands, allocs float64, err error) {
+// counts are what one lock costs the client.
+type counts struct{ commands, allocs, bytes float64 }
+
+func countUncontended(ctx context.Context, open func([]string) (peer, error)) (perLock counts, err error) {
 	m, err := startMasters(ctx, 1)
 	if err != nil {
-		return 0, 0, err
+		return perLock, err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
 	p, err := open(m.addrs())
 	if err != nil {
-		return 0, 0, err
+		return perLock, err
 	}
 	defer func() { err = errors.Join(err, p.close()) }()
 	if err := lockOnce(ctx, p, "connect"); err != nil {
-		return 0, 0, err
+		return perLock, err
 	}
 	before, err := m.calls(ctx, contestants[0].sends)
 	if err != nil {
-		return 0, 0, err
+		return perLock, err
 	}
-	mallocs := mallocCount()
+	var start, end runtime.MemStats
+	runtime.ReadMemStats(&start)
 	if err := lockEach(ctx, p, countedLocks); err != nil {
-		return 0, 0, err
+		return perLock, err
 	}
-	mallocs = mallocCount() - mallocs
+	runtime.ReadMemStats(&end)
 	after, err := m.calls(ctx, contestants[0].sends)
-	return float64(after-before) / countedLocks, float64(mallocs) / countedLocks, err
+	return counts{
+		commands: float64(after-before) / countedLocks,
+		allocs:   float64(end.Mallocs-start.Mallocs) / countedLocks,
+		bytes:    float64(end.TotalAlloc-start.TotalAlloc) / countedLocks,
+	}, err
 }
 
 // lockEach acquires and releases n different locks, one at a time.

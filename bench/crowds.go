@@ -61,7 +61,7 @@ func holdFarAway(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
-	if err := m.moveAway(farAway); err != nil {
+	if _, err := m.moveAway(ctx, farAway); err != nil {
 		return err
 	}
 	p, err := newRedlockPeer(m.addrs(), redlock.WithAutoExtend(true))

@@ -133,7 +133,11 @@ func (s setting) String() string {
 }
 
 // overNetwork is how most people use locks: the masters are on other hosts.
-var overNetwork = setting{nodes: 3, callers: 16, away: 2 * time.Millisecond}
+var overNetwork = []setting{
+	{1, 1, 200 * time.Microsecond}, {1, 1, 500 * time.Microsecond}, {1, 1, time.Millisecond},
+	{3, 1, 200 * time.Microsecond}, {3, 1, 500 * time.Microsecond}, {3, 1, time.Millisecond},
+	{3, 16, 2 * time.Millisecond},
+}
 
 // results has the medians, by setting and by name of the contestant.
 type results map[setting]map[string]figures
@@ -148,9 +152,10 @@ func (p *plan) execute(ctx context.Context, out io.Writer) (results, error) {
 			return nil, err
 		}
 	}
-	s := overNetwork
-	if err := p.onMasters(ctx, out, s.nodes, s.away, numbers{s.callers}, all); err != nil {
-		return nil, err
+	for _, s := range overNetwork {
+		if err := p.onMasters(ctx, out, s.nodes, s.away, numbers{s.callers}, all); err != nil {
+			return nil, err
+		}
 	}
 	printLegend(out)
 	return all, nil
@@ -164,9 +169,11 @@ func (p *plan) onMasters(ctx context.Context, out io.Writer, n int, away time.Du
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
 	if away > 0 {
-		if err := m.moveAway(away); err != nil {
+		measured, err := m.moveAway(ctx, away)
+		if err != nil {
 			return err
 		}
+		fmt.Fprintf(out, "measured round trip: %v\n", measured.Round(time.Microsecond))
 	}
 	for _, c := range callers {
 		s := setting{n, c, away}
@@ -241,7 +248,7 @@ var columns = []struct {
 }
 
 const (
-	settingWidth = 14
+	settingWidth = 15
 	nameWidth    = 18
 	ratioWidth   = 7
 )
@@ -270,7 +277,7 @@ func printRows(out io.Writer, s setting, by map[string]figures) {
 // fastest returns the name of the other library with the most locks per second.
 func fastest(by map[string]figures) (name string) {
 	for other, f := range by {
-		if other != ours && other != oursGuarded && (name == "" || f[rate] > by[name][rate]) {
+		if !strings.HasPrefix(other, ours) && (name == "" || f[rate] > by[name][rate]) {
 			name = other
 		}
 	}

@@ -235,6 +235,9 @@ func (c *caller) work(ctx context.Context, p peer, end time.Time) error {
 }
 
 func lockOnce(ctx context.Context, p peer, name string) error {
+	if d, ok := p.(doer); ok {
+		return d.do(ctx, name)
+	}
 	l, err := p.acquire(ctx, name)
 	if err != nil {
 		return err

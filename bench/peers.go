@@ -51,6 +51,12 @@ const ours = "redlock"
 // oursGuarded is the same with the restart guard, which is off by default on one master. Only it batches there.
 const oursGuarded = "redlock, guarded"
 
+// oursDo is the same through redlock.Do.
+const oursDo = "redlock, Do"
+
+// withToken is the only peer that has a fencing token.
+const withToken = "redsync+INCR"
+
 // reference is the one that we compare with where there is only one.
 const reference = "redsync v4.18"
 
@@ -62,6 +68,8 @@ var contestants = []contestant{
 	{name: "redislock v0.9", sends: []string{"evalsha", "eval"}, open: openRedislock, single: true},
 	{name: "rueidislock v1.0", sends: []string{"evalsha", "eval"}, open: openRueidislock, single: true},
 	{name: oursGuarded, sends: []string{"evalsha", "eval"}, open: openGuarded(), single: true},
+	{name: oursDo, sends: []string{"evalsha", "eval"}, open: openDo},
+	{name: withToken, sends: []string{"set", "incr", "evalsha", "eval"}, open: openRedsyncWithToken},
 }
 
 // on returns the contestants that work with this many masters.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"time"
 )
 
 // pair is two figures that are drawn next to each other.
@@ -26,6 +27,13 @@ func (p *plan) pairs(all results, contended map[string]handOver) (found []pair) 
 		if guarded, ok := by[oursGuarded]; ok {
 			found = append(found, pair{"the same, with the restart guard", guarded[rate], by[rival][rate], rival})
 		}
+	}
+	for _, n := range []int{1, 3} {
+		s := setting{n, 1, 500 * time.Microsecond}
+		by, rival := all[s], fastest(all[s])
+		found = append(found,
+			pair{fmt.Sprintf("locks/s of one caller, %v away, masters: %d", s.away, n), by[ours][rate], by[rival][rate], rival},
+			pair{"the same, if the peer fetches a fencing token too", by[ours][rate], by[withToken][rate], withToken})
 	}
 	what := fmt.Sprintf("%d clients on one name, masters: %d", rivals, rivalMasters)
 	busiest := reference

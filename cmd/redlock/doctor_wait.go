@@ -15,8 +15,8 @@ import (
 // votePollInterval is the time between health checks of doctor --wait.
 const votePollInterval = 500 * time.Millisecond
 
-// passiveWaitNote explains the limit of --wait without the restart guard.
-const passiveWaitNote = `note: these settings do not turn the restart guard on, so doctor can neither start nor end a quarantine
+// noGuardNote explains the limit of --wait without the restart guard.
+const noGuardNote = `note: these settings do not turn the restart guard on, so doctor can neither start nor end a quarantine
   If your clients use the guard, add --restart-guard on and their --max-ttl. Otherwise add --restart-guard off.`
 
 // awaitVoting blocks until all masters vote, and fails if a further restart would spread a leftover lock.
@@ -27,7 +27,7 @@ func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
 	}
 	defer func() { _ = client.Close() }()
 	if o.RestartGuard == env.Auto && !o.wantsRestartGuard() {
-		defer fmt.Fprintln(out, passiveWaitNote)
+		defer fmt.Fprintln(out, noGuardNote)
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()

@@ -65,12 +65,17 @@ compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Compare API and behavior wit
 	cd integration && go test -vet=off -count=1 -parallel=4 -timeout 30m -tags compat $(TESTFLAGS) ./compat
 
 .PHONY: nightly
-nightly: ## Run the long checks: long, servers, go-redis, costs, mutants, sim, soak and fuzz
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long servers go-redis costs mutants sim soak fuzz
+nightly: ## Run the long checks: long, manual, servers, go-redis, costs, mutants, sim, soak and fuzz
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long manual servers go-redis costs mutants sim soak fuzz
 
 .PHONY: long
 long: ## Run the library's load tests at full size, on every primitive
 	@REDLOCK_LONG=1 REDLOCK_SEED=random go test $(RACE) -timeout 30m $(TESTFLAGS) ./redlock
+
+# The tests mostly wait, so all run at once.
+.PHONY: manual
+manual: ## Follow the manual's procedures with the default WithMaxTTL, and through Sentinel failovers (TESTFLAGS)
+	@cd integration && REDLOCK_LONG=1 go test -vet=off -count=1 -parallel=16 -timeout 30m $(TESTFLAGS) ./manual
 
 .PHONY: stress
 stress: ## Run the short tests 50 times, with new seeds (STRESSCOUNT, TESTFLAGS)
@@ -144,7 +149,7 @@ servers: $(SERVERS:%=.bin/servers/%/redis-server) ## Test other servers from con
 		export PATH="$(CURDIR)/.bin/servers/$$server:$$PATH" REDLOCK_REQUIRE_REDIS=1
 		redis-server --version
 		go test -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
-		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults
+		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults ./manual
 	done
 
 # go.mod names the oldest version that works, so the upgrade goes into copies.

@@ -1,0 +1,88 @@
+package manual_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// The server accepts the ACL line, keeps the saved user through a restart, and denies that user nothing that locks need.
+func TestACL_SufficesAfterRestart(t *testing.T) {
+	t.Parallel()
+	redistest.Require(t)
+	permissions := section(t, "ACL permissions")
+	rule := permissions.find(t, `(?m)^ACL SETUSER (.*)`)[0]
+	var servers []*redistest.Server
+	var d deployment
+	for _, save := range []struct {
+		pattern string
+		aclFile bool
+	}{
+		{"run `([A-Z ]+)`", false},
+		{"`([A-Z ]+)` if the server has an `aclfile`", true},
+	} {
+		s := startWithFiles(t, save.aclFile)
+		s.ACL(t, rule)
+		command, subcommand, _ := strings.Cut(permissions.find(t, save.pattern)[0], " ")
+		must(t, s.DB.Do(t.Context(), command, subcommand).Err())
+		s.Kill()
+		s.Restart()
+		s.WaitUp()
+		servers, d.urls = append(servers, s), append(d.urls, "redis://locker:PASSWORD@"+s.Addr+"/1")
+	}
+
+	useEveryPrimitive(t, d.open(t))
+	for _, s := range servers {
+		denied, err := s.DB.ACLLog(t.Context(), 100).Result()
+		must(t, err)
+		for _, entry := range denied {
+			if !strings.HasPrefix(entry.Object, "client") { // go-redis introduces itself, and ignores a refusal
+				t.Errorf("the %s %s was denied", entry.Reason, entry.Object)
+			}
+		}
+		s.ACL(t, "locker "+permissions.find(t, "list locks.*?`(.*?)`")[0])
+	}
+	d.run(t, "redlock list")
+}
+
+// startWithFiles starts a server with a configuration file, and optionally an ACL file.
+func startWithFiles(t *testing.T, aclFile bool) *redistest.Server {
+	t.Helper()
+	config, users := filepath.Join(t.TempDir(), "redis.conf"), filepath.Join(t.TempDir(), "users.acl")
+	must(t, os.WriteFile(config, nil, 0o600))
+	var args []string
+	if aclFile {
+		must(t, os.WriteFile(users, nil, 0o600))
+		args = []string{"--aclfile", users}
+	}
+	withConfig := []string{"sh", "-c", `server=$1; shift; exec "$server" "$0" "$@"`, config} // it must come first
+	s := redistest.StartAt(t, "127.0.0.1:"+redistest.FreePort(t), withConfig, args...)
+	s.WaitUp()
+	return s
+}
+
+// useEveryPrimitive acquires, extends and releases each kind of lock, while a second caller waits for it.
+func useEveryPrimitive(t *testing.T, client *redlock.Client) {
+	t.Helper()
+	for _, lock := range []redlock.Locker{
+		client.Mutex("mutex"),
+		client.Mutex("{orders}:7", redlock.WithFair(true)),
+		client.Group([]string{"a", "b"}),
+		client.Semaphore("semaphore", 1),
+		client.RWMutex("rw").Writer(),
+	} {
+		lease := acquire(t, lock)
+		wantHeld(t, lock)
+		waiter := make(chan error, 1)
+		go func() { waiter <- redlock.Do(t.Context(), lock, func(context.Context) error { return nil }) }()
+		must(t, lease.Extend(t.Context(), time.Hour))
+		must(t, lease.Release(t.Context()))
+		must(t, <-waiter)
+	}
+}

@@ -1,0 +1,42 @@
+package manual_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// Every redlock command runs as typed. The tests of cmd/redlock cover docs/cli.md and the pipelines.
+func TestCommands_Run(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"README.md", "docs/coming-from.md", "docs/operations.md"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			d := deployment{urls: redistest.URLs(startMasters(t, 3))}
+			// Inline code may leave out the command's name.
+			content := text(strings.ReplaceAll(string(page(t, path)), "`doctor -", "`redlock doctor -"))
+			for _, line := range slices.Compact(slices.Sorted(slices.Values(content.commands(t)))) {
+				words := strings.Fields(line)
+				switch {
+				case strings.Contains(line, " | "):
+					continue
+				case len(words) == 2 && words[1] != "doctor": // only the name of a subcommand
+					line += " --help"
+				}
+				d.run(t, line)
+			}
+		})
+	}
+}
+
+// The command of the migration guide waits out the first quarantine of a single master, so that clients need not.
+func TestOneMaster_FirstPauseTakenAhead(t *testing.T) {
+	requireLong(t)
+	t.Parallel()
+	d := deployment{urls: redistest.URLs(startMasters(t, 1))}
+	d.run(t, page(t, "docs/coming-from.md").find(t, "(redlock doctor [^`\n]*--wait[^`\n]*)")[0])
+	_, err := d.open(t).Mutex("job").TryAcquire(t.Context())
+	must(t, err)
+}

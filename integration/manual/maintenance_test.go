@@ -1,0 +1,98 @@
+package manual_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// A lock stays held while each master in turn loses its data. To a client, a replacement is a restart without data.
+func TestRestartAndReplacement_KeepLock(t *testing.T) {
+	t.Parallel()
+	for _, heading := range []string{"Restarts", "Replacing a master"} {
+		t.Run(heading, func(t *testing.T) {
+			t.Parallel()
+			procedure, servers := section(t, heading), startMasters(t, 3)
+			d := deployment{urls: redistest.URLs(servers)}
+			holder := d.await(t, procedure)
+			lease := acquire(t, holder.Mutex("job"))
+			if long { // makes the first quarantine as long as it gets
+				acquire(t, holder.Mutex("other", redlock.WithTTL(maxTTL())))
+			}
+			for _, s := range servers {
+				s.Kill()
+				s.Restart()
+				wantHeld(t, d.await(t, procedure).Mutex("job"))
+			}
+			redistest.Eventually(t, "the lease is extended", func() bool { return lease.Extend(t.Context(), time.Hour) == nil })
+		})
+	}
+}
+
+// Each row of the table is a series of deployments. During each of them, old and new processes exclude each other.
+func TestChangingMasters_KeepsMutualExclusion(t *testing.T) {
+	t.Parallel()
+	procedure := section(t, "Adding and removing masters")
+	for _, row := range procedure.find(t, `(?m)^\| (.* → .*) \|$`) {
+		goal, steps, _ := strings.Cut(row, " | ")
+		t.Run(goal, func(t *testing.T) {
+			t.Parallel()
+			servers := startMasters(t, 4) // A to D
+			deploy := func(list string) *redlock.Client {
+				d := deployment{env: procedure.find(t, "`(REDLOCK_\\w+=\\w+)`")}
+				for _, letter := range list {
+					d.urls = append(d.urls, redistest.URLs(servers)[letter-'A'])
+				}
+				return d.await(t, procedure)
+			}
+			lists := text(steps).find(t, `([A-D]+)`)
+			before := deploy(lists[0])
+			if dead := regexp.MustCompile(`([A-D]) is dead`).FindStringSubmatch(goal); dead != nil {
+				servers[dead[1][0]-'A'].Kill()
+			}
+			for i, list := range lists[1:] {
+				if !majoritiesIntersect(lists[i], list) {
+					t.Fatalf("%s and %s have disjoint majorities", lists[i], list)
+				}
+				oldName, newName := fmt.Sprint("old", i), fmt.Sprint("new", i)
+				acquire(t, before.Mutex(oldName))
+				after := deploy(list)
+				wantHeld(t, after.Mutex(oldName))
+				acquire(t, after.Mutex(newName))
+				wantHeld(t, before.Mutex(newName))
+				before = after
+			}
+		})
+	}
+}
+
+// majoritiesIntersect reports whether any two majorities of two lists of masters share a master.
+func majoritiesIntersect(a, b string) bool {
+	shared := slices.DeleteFunc([]rune(a), func(master rune) bool { return !strings.ContainsRune(b, master) })
+	return len(shared) > (len(a)-1)/2+(len(b)-1)/2
+}
+
+// A minimum hold beyond WithMaxTTL does not survive the restart of a single master, but the lease is still waited out.
+func TestOneMaster_RestartLosesOnlyLongMinHold(t *testing.T) {
+	t.Parallel()
+	server := startMasters(t, 1)[0]
+	d := deployment{urls: []string{"redis://" + server.Addr}}
+	holder, minHold := d.open(t), redlock.WithMinHold(time.Hour)
+	must(t, acquire(t, holder.Mutex("finished", minHold)).Release(t.Context()))
+	wantHeld(t, holder.Mutex("finished"))
+	shortLived := d.open(t, redlock.WithTTL(maxTTL()), redlock.WithNodeTimeout(time.Second))
+	running := acquire(t, shortLived.Mutex("running", minHold))
+	server.Kill()
+	server.Restart()
+
+	acquire(t, d.open(t).Mutex("finished"))
+	if left := running.Validity(); left > 0 {
+		t.Errorf("the master grants locks, but a lease that it has lost is valid for %v", left)
+	}
+}

@@ -173,7 +173,7 @@ func TestTry_LastPermitAwaitsLateGrant(t *testing.T) {
 		time.Sleep(ms)
 		for _, n := range cl.Majority() {
 			attempt := c.Sent(node.Acquire)[0].Op
-			attempt.Holder, attempt.Ticket, attempt.Cache = fmt.Sprint("attempt on ", n), nil, nil
+			attempt.Holder, attempt.Ticket = fmt.Sprint("attempt on ", n), nil
 			n.Run(&attempt)
 			attempt.Kind = node.Release
 			time.AfterFunc(5*ms, func() { n.Run(&attempt) })
@@ -234,7 +234,7 @@ func TestTry_VacantSlotsOfHeldPermits(t *testing.T) {
 		for slot := range 3 {
 			permit := c.Sent(node.Acquire)[0].Op
 			permit.Holder, permit.Slot, permit.Exact = fmt.Sprint("holder ", slot), slot, true
-			permit.Ticket, permit.Cache = nil, nil
+			permit.Ticket = nil
 			cl.Nodes[(slot+1)%3].Run(&permit)
 			cl.Nodes[(slot+2)%3].Run(&permit)
 		}

@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,12 +32,18 @@ func TestCommands_Run(t *testing.T) {
 	}
 }
 
-// The command of the migration guide waits out the first quarantine of a single master, so that clients need not.
+// The commands for one Redis wait out its first quarantine, so that clients need not.
 func TestOneMaster_FirstPauseTakenAhead(t *testing.T) {
 	requireLong(t)
 	t.Parallel()
-	d := deployment{urls: redistest.URLs(startMasters(t, 1))}
-	d.run(t, page(t, "docs/coming-from.md").find(t, "(redlock doctor [^`\n]*--wait[^`\n]*)")[0])
-	_, err := d.open(t).Mutex("job").TryAcquire(t.Context())
-	must(t, err)
+	for _, path := range []string{"README.md", "docs/coming-from.md"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			d := deployment{urls: redistest.URLs(startMasters(t, 1))}
+			script := page(t, path).find(t, "((?:export .*\n)*redlock doctor [^`\n]*--wait[^`\n]*)")[0]
+			d.run(t, regexp.MustCompile(`REDLOCK_NODES=\S+`).ReplaceAllString(script, "REDLOCK_NODES="+d.urls[0]))
+			_, err := d.open(t).Mutex("job").TryAcquire(t.Context())
+			must(t, err)
+		})
+	}
 }

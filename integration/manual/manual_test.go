@@ -63,7 +63,7 @@ type text string
 
 func page(t *testing.T, path string) text {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join("../..", path))
+	content, err := os.ReadFile(filepath.Join("..", "..", path))
 	must(t, err)
 	return text(content)
 }
@@ -92,19 +92,20 @@ func (x text) commands(t *testing.T) []string {
 	return x.find(t, "(?m)(?:^|`)(redlock [a-z][^`\n]*)(?:`|$)")
 }
 
-// settings returns inline code such as `appendonly yes` as arguments for redis-server.
+// settings returns the first column of a table, such as `appendonly yes`, as arguments for redis-server.
 func (x text) settings(t *testing.T) (args []string) {
 	t.Helper()
-	for _, setting := range x.find(t, "(?m)^\\| `([a-z-]+ \\w+)` \\|") {
+	for _, setting := range x.find(t, "(?m)^\\| `(.*?)`") {
 		args = append(args, strings.Fields("--"+setting)...)
 	}
 	return args
 }
 
-// startMasters starts n masters with the settings of the section Provisioning.
+// startMasters starts n masters with the settings of the section Provisioning, and a memory limit so that the
+// eviction policy matters.
 func startMasters(t *testing.T, n int) []*redistest.Server {
 	t.Helper()
-	return redistest.Start(t, n, section(t, "Provisioning").settings(t)...)
+	return redistest.Start(t, n, append(section(t, "Provisioning").settings(t), "--maxmemory", "1gb")...)
 }
 
 // A deployment is the configuration that a service and its operator's shell share.

@@ -93,7 +93,15 @@ func TestSentinel_PlannedFailoverKeepsLeases(t *testing.T) {
 		time.Sleep(r.ttl / 3 / time.Duration(len(leases))) // spreads the extensions over their period
 	}
 	must(t, r.sentinel.Failover(t.Context(), "m0").Err())
-	time.Sleep(2 * r.ttl)
+	margin := r.ttl
+	for end := time.Now().Add(2 * r.ttl); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		for _, lease := range leases {
+			margin = min(margin, lease.Validity())
+		}
+	}
+	if margin < r.ttl/3 {
+		t.Errorf("a lease had only %v left, which is too little to survive a slower failover", margin)
+	}
 	if now := r.sentinel.GetMasterAddrByName(t.Context(), "m0").Val(); strings.Join(now, ":") == r.master.Addr {
 		t.Fatal("the master was not replaced")
 	}

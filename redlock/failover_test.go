@@ -39,7 +39,7 @@ func TestFailover_QuarantineCoversLateGrant(t *testing.T) {
 		l := locktest.Acquire(t, late.Mutex("a"))
 		rival.Links[1].Inject(locktest.Only(node.Acquire, locktest.Disconnect))
 		locktest.WantExclusive(t, l, rival, 100*ms)
-		locktest.Acquire(t, rival.Mutex("a", redlock.WithWait(3*time.Second))) // without waiting out WithMaxTTL
+		locktest.Acquire(t, rival.Mutex("a", redlock.WithWait(ttl))) // well before WithMaxTTL, whatever the backoff
 	})
 }
 

@@ -111,7 +111,8 @@ func TestRoster_BoundsHostileCards(t *testing.T) {
 	add(now+0.5, "forged", "a\nlevel=INFO")
 
 	health, err := locktest.Open(t, servers).Health(t.Context())
-	if got := fmt.Sprint(health[0].Mismatch); err != nil || got != `client "a\nlevel=INFO" with the masters "forged,b,c"` {
+	const want = `client "a\nlevel=INFO" with the masters "forged,b,c"`
+	if got := health[0].Mismatch; err != nil || got == nil || got.String() != want {
 		t.Errorf("Health: %s, %v", got, err)
 	}
 	log := runBriefly(t, redistest.URLs(servers))

@@ -84,7 +84,8 @@ func TestRoster_ReportsOtherMasters(t *testing.T) {
 				t.Errorf("events %s, want twice %s; the other client logs %q", got, want, a.alarms())
 			}
 			health, err := b.Health(t.Context())
-			if err != nil || fmt.Sprint(health[0].Mismatch) != want || (health[2].Mismatch != nil) != strings.Contains(other, "3") {
+			named := health[0].Mismatch != nil && health[0].Mismatch.String() == want
+			if err != nil || !named || (health[2].Mismatch != nil) != strings.Contains(other, "3") {
 				t.Errorf("Health: %+v, %v", health, err)
 			}
 
@@ -172,7 +173,8 @@ func TestRoster_AnnouncesOnlyWhileLocksAreUsed(t *testing.T) {
 		holder, refused := newListed(cl, "123"), newListed(cl, "321")
 		wantRounds := func(c *listedClient, want int) {
 			t.Helper()
-			if time.Sleep(time.Second); len(c.Sent(node.Roster)) != want {
+			time.Sleep(time.Second)
+			if len(c.Sent(node.Roster)) != want {
 				t.Errorf("%d rounds, want %d", len(c.Sent(node.Roster)), want)
 			}
 		}

@@ -129,8 +129,8 @@ func (k *Keys) derive(all ...derived) {
 		ends = append(ends, len(b))
 	}
 	text, from := string(b), 0
-	for i, to := range ends {
-		*all[i].key, from = text[from:to], to
+	for i, d := range all {
+		*d.key, from = text[from:ends[i]], ends[i]
 	}
 }
 

@@ -41,20 +41,7 @@ func (n *Node) routeByShard() {
 				q.reconnect()
 			}
 		}
-		ctx, finish := n.queue.withLoginTimeout(n.queue.ctx) // loading the slot map requires a login
-		var lookupErr error
-		for _, c := range calls {
-			shard, err := shardOf(ctx, cluster, c.Op)
-			if err != nil {
-				// Either this shard is down, or there is no slot map. With ctx canceled, the remaining lookups succeed
-				// if there is one, and do not each try to load it.
-				finish()
-				if lookupErr == nil || !errors.Is(err, context.Canceled) {
-					lookupErr = err
-				}
-				c.Answer(*n.queue.unreachableVote(lookupErr))
-				continue
-			}
+		n.lookUpShards(cluster, calls, func(c *node.Call, shard *redis.Client) {
 			q := queues[shard]
 			if q == nil {
 				q = newSendQueue(n.queue.ctx, n.queue.timeout, nil)
@@ -67,8 +54,28 @@ func (n *Node) routeByShard() {
 			} else {
 				q.put(c)
 			}
+		})
+	}
+}
+
+// lookUpShards passes each call to route, with its shard. It fails the calls whose shard it cannot find.
+func (n *Node) lookUpShards(cluster clusterClient, calls []*node.Call, route func(*node.Call, *redis.Client)) {
+	ctx, finish := n.queue.withLoginTimeout(n.queue.ctx) // loading the slot map requires a login
+	defer finish()
+	var lookupErr error
+	for _, c := range calls {
+		shard, err := shardOf(ctx, cluster, c.Op)
+		if err == nil {
+			route(c, shard)
+			continue
 		}
+		// Either this shard is down, or there is no slot map. With ctx canceled, the remaining lookups succeed if there
+		// is one, and do not each try to load it.
 		finish()
+		if lookupErr == nil || !errors.Is(err, context.Canceled) {
+			lookupErr = err
+		}
+		c.Answer(*n.queue.unreachableVote(lookupErr))
 	}
 }
 

@@ -329,7 +329,9 @@ func TestForEachShard_CoversEverySlot(t *testing.T) {
 	replies, err := recorder.slots.Exec(t.Context())
 	covered := map[int64]bool{}
 	for _, r := range replies {
-		covered[r.(*redis.IntCmd).Val()] = true
+		if slot, ok := r.(*redis.IntCmd); ok {
+			covered[slot.Val()] = true
+		}
 	}
 	if len(covered) != hashSlots || err != nil {
 		t.Errorf("the keys cover %d slots: %v", len(covered), err)

@@ -17,15 +17,15 @@ import (
 // movingNode is a node whose name resolves to different servers over time.
 type movingNode struct {
 	servedNode
-	addr atomic.Value // string
+	addr atomic.Pointer[string]
 }
 
 func openMoving(t *testing.T, r *ServerRegistry, s *redistest.Server) *movingNode {
 	t.Helper()
 	n := new(movingNode)
-	n.addr.Store(s.Addr)
+	n.addr.Store(&s.Addr)
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, n.addr.Load().(string))
+		return new(net.Dialer).DialContext(ctx, network, *n.addr.Load())
 	}
 	n.servedNode = serve(t, r.Open(s.Addr, &redis.Options{Addr: s.Addr, Dialer: dial}, timeout))
 	return n
@@ -40,11 +40,11 @@ func TestRegistry_FollowsAddresses(t *testing.T) {
 	if err := verify(a); !errors.Is(err, ErrSameServer) {
 		t.Fatalf("got %v, want the duplicate refused", err)
 	}
-	b.addr.Store(servers[1].Addr)
+	b.addr.Store(&servers[1].Addr)
 	redistest.Eventually(t, "b has left a working connection to the server of a", bothVote)
 
-	a.addr.Store(servers[1].Addr)
-	b.addr.Store(servers[0].Addr)
+	a.addr.Store(&servers[1].Addr)
+	b.addr.Store(&servers[0].Addr)
 	for _, s := range servers {
 		s.DB.ClientKillByFilter(t.Context(), "TYPE", "normal")
 	}

@@ -39,7 +39,7 @@ const firstUseNote = `note: no client has used the restart guard on this master 
 // volatileNote is a format string that takes the names of masters.
 const volatileNote = `note: no append-only file is written by %s
   The restart guard makes that safe, but held leases are lost if a majority of the masters restarts at once.
-  To keep them, run CONFIG SET appendonly yes.
+  To keep them, set appendonly yes in the configuration file.
 `
 
 // printNotes prints the advice that does not affect the exit code of doctor.

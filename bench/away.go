@@ -25,7 +25,7 @@ func (m *masters) moveAway(ctx context.Context, trip time.Duration) (measured ti
 			<-s.exited
 			_ = link.Close()
 		}()
-		go lead(link, s.addr, &delay)
+		go lead(ctx, link, s.addr, &delay)
 		s.addr = link.Addr().String()
 	}
 	// The link and its timer take time themselves, so the delay is corrected by what a round trip really takes.
@@ -52,13 +52,13 @@ func roundTrip(ctx context.Context, addr string, n int) (median time.Duration, e
 }
 
 // lead connects everybody who comes with the server. Requests are delayed by delay ns, and replies not at all.
-func lead(link net.Listener, addr string, delay *atomic.Int64) {
+func lead(ctx context.Context, link net.Listener, addr string, delay *atomic.Int64) {
 	for {
 		near, err := link.Accept()
 		if err != nil {
 			return
 		}
-		far, err := (&net.Dialer{}).DialContext(context.Background(), "tcp", addr)
+		far, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			_ = near.Close()
 			continue

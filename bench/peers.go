@@ -54,8 +54,8 @@ const oursGuarded = "redlock, guarded"
 // oursDo is the same through redlock.Do.
 const oursDo = "redlock, Do"
 
-// withToken is the only peer that has a fencing token.
-const withToken = "redsync+INCR"
+// redsyncIncr is the only peer that has a fencing token.
+const redsyncIncr = "redsync+INCR"
 
 // reference is the one that we compare with where there is only one.
 const reference = "redsync v4.18"
@@ -69,7 +69,7 @@ var contestants = []contestant{
 	{name: "rueidislock v1.0", sends: []string{"evalsha", "eval"}, open: openRueidislock, single: true},
 	{name: oursGuarded, sends: []string{"evalsha", "eval"}, open: openGuarded(), single: true},
 	{name: oursDo, sends: []string{"evalsha", "eval"}, open: openDo},
-	{name: withToken, sends: []string{"set", "incr", "evalsha", "eval"}, open: openRedsyncWithToken},
+	{name: redsyncIncr, sends: []string{"set", "incr", "evalsha", "eval"}, open: openRedsyncWithToken},
 }
 
 // on returns the contestants that work with this many masters.

@@ -33,7 +33,7 @@ func (p *plan) pairs(all results, contended map[string]handOver) (found []pair) 
 		by, rival := all[s], fastest(all[s])
 		found = append(found,
 			pair{fmt.Sprintf("locks/s of one caller, %v away, masters: %d", s.away, n), by[ours][rate], by[rival][rate], rival},
-			pair{"the same, if the peer fetches a fencing token too", by[ours][rate], by[withToken][rate], withToken})
+			pair{"the same, if the peer fetches a fencing token too", by[ours][rate], by[redsyncIncr][rate], redsyncIncr})
 	}
 	what := fmt.Sprintf("%d clients on one name, masters: %d", rivals, rivalMasters)
 	busiest := reference

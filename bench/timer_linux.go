@@ -18,7 +18,7 @@ func newPreciseTimer() (*preciseTimer, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
-	return &preciseTimer{fd, os.NewFile(uintptr(fd), "timer")}, nil //nolint:gosec // a descriptor is not negative
+	return &preciseTimer{fd, os.NewFile(uintptr(fd), "timer")}, nil
 }
 
 func (t *preciseTimer) sleep(d time.Duration) {

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -11,6 +12,7 @@ import (
 // wantLabel checks that List shows label for every lock.
 func wantLabel(t *testing.T, c *locktest.Client, label string) {
 	t.Helper()
+	synctest.Wait() // an earlier release may not have reached the last master yet
 	locks, err := c.List(t.Context(), "")
 	if err != nil || len(locks) == 0 {
 		t.Fatalf("List returned %v, %v", locks, err)

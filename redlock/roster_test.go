@@ -153,15 +153,18 @@ func TestRoster_NoAlarmAfterFault(t *testing.T) {
 func TestRoster_NoAlarmForDelayedCard(t *testing.T) {
 	runRoster(t, func(t *testing.T, cl *locktest.Cluster) {
 		slow, next := newListed(cl, "123"), newListed(cl, "123")
-		slow.Inject(func(op *node.Op) locktest.Fault {
-			if op.Card != nil {
-				return locktest.Fault{Late: 10 * time.Second}
+		onCard := func(f locktest.Fault) locktest.Injector {
+			return func(op *node.Op) locktest.Fault {
+				if op.Card != nil {
+					return f
+				}
+				return locktest.Fault{}
 			}
-			return locktest.Fault{}
-		})
+		}
+		slow.Inject(onCard(locktest.Fault{Late: 10 * time.Second}))
+		slow.Links[2].Inject(onCard(locktest.Disconnect(nil))) // the card does not reach the new server
 		useLocks(t, 5*time.Second, slow)
 		locktest.RestartEmpty(cl.Nodes[2])
-		slow.Links[2].Node = cl.Nodes[4] // the card does not reach the new server
 		time.Sleep(6 * time.Second)
 		useLocks(t, 5*time.Second, next)
 		wantNoAlarm(t, next)

@@ -17,14 +17,14 @@ import (
 )
 
 func main() {
-	if err := run(); err != nil && !errors.Is(err, context.Canceled) { // a signal is not an error
+	address := flag.String("addr", "localhost:8080", "the address at which the other hosts reach this one")
+	flag.Parse()
+	if err := run(*address); err != nil && !errors.Is(err, context.Canceled) { // a signal is not an error
 		log.Fatal(err)
 	}
 }
 
-func run() error {
-	address := flag.String("addr", "localhost:8080", "the address at which the other hosts reach this one")
-	flag.Parse()
+func run(address string) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	client, err := redlock.OpenEnv()
@@ -33,7 +33,7 @@ func run() error {
 	}
 	defer client.Close()
 
-	planner := client.Mutex("planner", redlock.WithLockLabel(*address))
+	planner := client.Mutex("planner", redlock.WithLockLabel(address))
 	go follow(ctx, planner)
 	return redlock.Lead(ctx, planner, plan)
 }

@@ -95,6 +95,22 @@ func TestRoster_NoAlarmAfterPromotion(t *testing.T) {
 	}
 }
 
+// A cluster is one master through any of its seeds, and a Sentinel's master is the same one at its own address.
+func TestRoster_IdentifiesClusterAndSentinelMasters(t *testing.T) {
+	shards, _ := redistest.StartCluster(t, 2)
+	servers := redistest.Start(t, 2)
+	sentinel, _ := redistest.StartSentinel(t, servers[0])
+	direct := redistest.URLs(servers)
+	runBriefly(t, []string{"redis+cluster://" + shards[0].Addr, "redis+sentinel://" + sentinel + "?master_name=m0", direct[1]})
+	otherSeed := "redis+cluster://" + shards[1].Addr
+	if log := runBriefly(t, []string{otherSeed, direct[0], direct[1]}); strings.Contains(log, "other masters") {
+		t.Errorf("with the same masters at other addresses: %s", log)
+	}
+	if log := runBriefly(t, []string{otherSeed}); !strings.Contains(log, "other masters") {
+		t.Errorf("with only the cluster: %s", log)
+	}
+}
+
 func TestRoster_BoundsHostileCards(t *testing.T) {
 	servers := redistest.Start(t, 1)
 	db, now := servers[0].DB, float64(time.Now().UnixMilli())

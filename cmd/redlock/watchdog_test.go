@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -28,7 +29,8 @@ func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	redistest.Eventually(t, "the command runs", exists(path))
 	end := freezeAfterExtension(t, servers, ttl)
 	r.expectText(exitLeaseLost, "the lease was not extended in time, so the command was ended")
-	if !strings.Contains(r.stderr.String(), servers[0].Addr+": unknown") {
+	isNamed := func(s *redistest.Server) bool { return strings.Contains(r.stderr.String(), s.Addr+": unknown") }
+	if !slices.ContainsFunc(servers, isNamed) { // any two failures decide the round, and the third master is omitted
 		t.Errorf("the reason is not told: %q", r.stderr.String())
 	}
 	last, term := readStamps(t, path)

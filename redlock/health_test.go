@@ -172,6 +172,22 @@ func TestHealth_MasterMustAcceptWrites(t *testing.T) {
 	}
 }
 
+func TestHealth_UserMustBeAbleToLock(t *testing.T) {
+	t.Parallel()
+	for _, rule := range []string{"-set", "-exists"} {
+		t.Run(rule, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 1)
+			locktest.WantErr(t, servers[0].DB.Do(t.Context(), "ACL", "SETUSER", "default", rule).Err(), nil)
+			c := locktest.Open(t, servers)
+			_, err := c.Mutex("a").TryAcquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+			_, err = c.Health(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		})
+	}
+}
+
 // A write would prolong a quarantine, because the master could no longer tell a restart from a flush.
 func TestHealth_ChangesNothingWithoutGuard(t *testing.T) {
 	t.Parallel()

@@ -3,8 +3,6 @@
 package compat_test
 
 import (
-	"errors"
-	"log/slog"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -21,8 +20,11 @@ import (
 func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 	const release = "55f0acc"
 	trees := releaseTrees(t)
-	tree := trees[slices.IndexFunc(trees, func(dir string) bool { return filepath.Base(dir) == release })]
-	old, current := buildVersion(t, tree), buildVersion(t, currentTree)
+	i := slices.IndexFunc(trees, func(dir string) bool { return filepath.Base(dir) == release })
+	if i < 0 {
+		t.Fatalf("REDLOCK_RELEASES does not include %s", release)
+	}
+	old, current := buildVersion(t, trees[i]), buildVersion(t, currentTree)
 	servers := redistest.Start(t, 3)
 	urls := redistest.URLs(servers)
 	run := func(v version, text string) {
@@ -38,7 +40,7 @@ func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 	run(old, "redlock run --min-hold 5h job -- true")
 	servers[0].Kill()
 	servers[0].Restart()
-	client := openClient(t, urls)
+	client := locktest.OpenURLs(t, urls)
 	redistest.Eventually(t, "the restarted master is quarantined for hours", func() bool {
 		nodes, err := client.Health(t.Context())
 		return err == nil && nodes[0].Silent > 4*time.Hour
@@ -50,16 +52,6 @@ func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 	}
 	run(current, commands[2])
 	run(current, "call mutex other do")
-	if _, err := openClient(t, urls).Mutex("job").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("the old lock's name: %v, want ErrHeld", err)
-	}
-}
-
-func openClient(t *testing.T, urls []string) *redlock.Client {
-	t.Helper()
-	client, err := redlock.Open(urls,
-		redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(5*time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler)))
-	must(t, err)
-	t.Cleanup(func() { _ = client.Close() })
-	return client
+	_, err := locktest.OpenURLs(t, urls).Mutex("job").TryAcquire(t.Context())
+	locktest.WantErr(t, err, redlock.ErrHeld)
 }

@@ -12,7 +12,7 @@ import (
 //
 //	ok      granted            ahead  a waiter comes first   down  no usable reply
 //	A, B    held by A, by B    gone   the claim is missing   auth  a permanent error
-//	A+      by A and others    A-     A's minimum hold
+//	A+      by A and others    A-     A's minimum hold       A!    this client has failed to release A
 func parseVotes(text string) (t tally, votes []node.Vote) {
 	for word := range strings.SplitSeq(text, ",") {
 		v := node.Vote{Verdict: node.Refused, Reason: node.Held, Holder: word[:1]}
@@ -27,6 +27,8 @@ func parseVotes(text string) (t tally, votes []node.Vote) {
 			v.Reason, v.Holder = node.Missing, ""
 		case strings.HasSuffix(word, "+"):
 			v.Shared = true
+		case strings.HasSuffix(word, "!"):
+			v.Unreleased = true
 		case strings.HasSuffix(word, "-"):
 			v.Holder = node.ReleasedPrefix + v.Holder
 		}
@@ -71,6 +73,12 @@ func TestDecide(t *testing.T) {
 		{take, "A,A,B,ok,ok", Split, Split},
 		{take, "A,ok", Split, Split},
 		{take, "A,A,ok,ok", Split, Split},
+
+		// A failed release is no evidence of a holder, and hides none.
+		{take, "A!", Split, Split},
+		{take, "A!,A!,A", Split, Split},
+		{take, "A!,B,down", Split, Split},
+		{take, "A!,B,B", Taken, Taken},
 
 		// Too few vote, whatever they say.
 		{take, "down", NoQuorum, Interrupted},

@@ -149,3 +149,37 @@ func countPendingReleases(t *testing.T, p *stubNode, e *quorum.Engine, acquires 
 	e.Drain(t.Context())
 	return (len(p.asked()) - before) / 2
 }
+
+// A holder ID is never reused, so only a refusal that names it can show whether it is still remembered.
+func TestReleaseRetry_ForgetsFailedRelease(t *testing.T) {
+	for name, acknowledges := range map[string]bool{"acknowledged": true, "expired": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ps, e := newStubEngine(1)
+				var up atomic.Bool
+				ps[0].reply = func(op *node.Op) node.Vote {
+					switch {
+					case op.Kind == node.Acquire && op.Holder == "a":
+						return granted(1)
+					case op.Kind == node.Acquire:
+						return held("a")
+					case up.Load():
+						return missing()
+					default:
+						return node.NotSent(errors.New("refused"))
+					}
+				}
+				acquire(t.Context(), e, request(t, "a")).claim.ReleaseAsync(0)
+				if got := acquire(t.Context(), e, request(t, "b")).res.Decision; got != quorum.Split {
+					t.Errorf("while the release fails: %v", got)
+				}
+				up.Store(acknowledges)
+				time.Sleep(time.Minute)
+				if got := acquire(t.Context(), e, request(t, "c")).res.Decision; got != quorum.Taken {
+					t.Errorf("a minute later: %v", got)
+				}
+				e.Drain(t.Context())
+			})
+		})
+	}
+}

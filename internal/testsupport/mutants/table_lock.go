@@ -146,7 +146,7 @@ var lockMutants = []mutant{
 		"l.records.Put(record)", "l.records.Handle(record)",
 		test(redlock, "TestLog_HungLoggerDoesNotDelayExpiry")},
 	{"client: Close waits for a hung credentials provider", redisnode + "redisnode.go",
-		"case <-time.After(n.shutdownTimeout):", "case <-time.After(time.Hour):",
+		"await.Sleep(n.shutdownTimeout,", "await.Sleep(time.Hour,",
 		test(redlock, "TestClose_IgnoresHungCredentialsProvider")},
 
 	{"resume: it takes any lock", lua + "mutex/resume.lua",

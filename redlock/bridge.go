@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -42,6 +43,14 @@ func (internals) WithRand(r drift.Rand) ClientOption {
 
 func (internals) WithRoster(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.unlisted = !on })
+}
+
+func (internals) Probe(ctx context.Context, c *Client) ([]NodeHealth, []*node.Server, error) {
+	return c.probe(ctx, true)
+}
+
+func (internals) MinorityLocks(ctx context.Context, c *Client, indexed []bool) iter.Seq2[LockInfo, error] {
+	return c.minorityLocks(ctx, indexed)
 }
 
 func (internals) Roster(ctx context.Context, c *Client, health []NodeHealth) []*roster.Entry {

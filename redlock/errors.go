@@ -75,8 +75,8 @@ var (
 	ErrInvalidName = fmt.Errorf("%w name", ErrInvalid)
 )
 
-// errPermanent marks an acquire that failed because permanent errors, such as a wrong password, rule out a quorum, and
-// the client has never had one.
+// errPermanent marks an acquire that the masters have rejected for its name, or with errors such as a wrong password
+// before the client ever had a quorum.
 var errPermanent = errors.New("trying again cannot help")
 
 // Error describes a failed operation. [errors.Is] and [errors.As] see both its classes, such as [ErrNoQuorum], and the

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/dispatch"
 	"github.com/redquorum/locks/internal/quorum"
 )
 
@@ -91,6 +92,7 @@ func (e *fenceError) Error() string { return e.err.Error() }
 func (e *fenceError) Unwrap() error { return unrelated(e.err) }
 
 func (e *fenceError) logRetry() {
-	e.spec.client.config.logs.Log(slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
+	logs := e.spec.client.config.logs
+	logs.Log(dispatch.Availability, slog.LevelWarn, "redlock: fence check failed, Lead keeps trying",
 		slog.String("name", abbreviate(e.spec.name)), slog.Any("error", e.err))
 }

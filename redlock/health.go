@@ -45,36 +45,46 @@ func (h *NodeHealth) Votes() bool { return h.Err == nil && h.Silent == 0 && h.Ro
 // With WithRestartGuard(false) and [WithMaxTTL], the results show the quarantines that clients with the guard would
 // observe. The error ignores them, because this client's locks do.
 func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
-	fail := func(causes ...error) error { return &Error{Op: "health", causes: causes} }
+	all, _, err := c.probe(ctx, false)
+	if all != nil {
+		c.findMismatches(ctx, all)
+	}
+	return all, err
+}
+
+// probe is Health without the search for mismatches, and also returns the masters' replies. If readOnly is set, a
+// missing permission to write is no failure, as it says nothing about the masters.
+func (c *Client) probe(ctx context.Context, readOnly bool) (all []NodeHealth, servers []*node.Server, err error) {
 	switch {
 	case c.isZero():
-		return nil, invalidError("health", "", "the client was not made by Open or New")
+		return nil, nil, invalidError("health", "", "the client was not made by Open or New")
 	case ctx.Err() != nil:
-		return nil, fail(causesOf(ctx)...)
+		return nil, nil, &Error{Op: "health", causes: causesOf(ctx)}
 	case !c.engine.BeginOp():
-		return nil, fail(ErrClosed)
+		return nil, nil, &Error{Op: "health", causes: []error{ErrClosed}}
 	}
 	defer c.engine.EndOp()
 	guard := c.config.guard
 	if on := c.config.guarded; on != nil && !*on && !c.slotted {
 		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL, c.config.failoverLag)
 	}
-	var all []NodeHealth
 	var votes []NodeVote
-	for i, report := range c.engine.Probe(ctx, guard) {
-		h := healthOf(report)
+	for i, r := range c.engine.Probe(ctx, guard) {
+		if readOnly && r.Server != nil && redisnode.FaultOf(r.Err) == redisnode.NoPermission {
+			r.Err = nil
+		}
+		h := healthOf(r)
 		h.describe(c.engine.Nodes()[i])
-		all = append(all, h)
+		all, servers = append(all, h), append(servers, r.Server)
 		if !c.config.guard.Enabled() {
 			h.Silent = 0
 		}
 		votes = append(votes, h.vote())
 	}
-	c.findMismatches(ctx, all)
 	if quorum.Majority(votes, func(v NodeVote) bool { return v.Vote == VoteGranted }) {
-		return all, nil
+		return all, servers, nil
 	}
-	return all, &Error{Op: "health", Votes: votes, causes: append(causesOf(ctx), ErrNoQuorum)}
+	return all, servers, &Error{Op: "health", Votes: votes, causes: append(causesOf(ctx), ErrNoQuorum)}
 }
 
 // describe adds the name of n and the findings of its handshake.
@@ -104,7 +114,7 @@ func (h *NodeHealth) vote() NodeVote {
 }
 
 func healthOf(r quorum.Report) NodeHealth {
-	if r.Server == nil {
+	if r.Err != nil || r.Server == nil {
 		return NodeHealth{Err: r.Err}
 	}
 	info, id := r.Server.Info, ""

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -362,3 +363,27 @@ func TestLead_FailsOverOnPartition(t *testing.T) {
 type rejectingGuard struct{}
 
 func (rejectingGuard) Check(context.Context, string, fencing.Token) error { return fencing.ErrStale }
+
+// No wait corrects a name, and the masters are not at fault.
+func TestLead_ReturnsBadNameAfterQuorum(t *testing.T) {
+	t.Parallel()
+	plain := redistest.Start(t, 3)
+	for _, s := range plain[1:] {
+		s.DB.HSet(t.Context(), "lock:a", "field", "value")
+	}
+	slotted, _ := redistest.StartCluster(t, 1)
+	for reply, servers := range map[string][]*redistest.Server{"WRONGTYPE": plain, "CROSSSLOT": slotted} {
+		var events locktest.Recorder
+		c := locktest.Open(t, servers, redlock.WithObserver(events.Observe))
+		locktest.Release(t, locktest.Acquire(t, c.Mutex("first")))
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		err := redlock.Lead(ctx, c.Group([]string{"a", "b"}), locktest.Noop)
+		cancel()
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded)
+		_ = c.Close()
+		blame := locktest.FilterEvents[redlock.NodeEvent](events.Events)
+		if !strings.Contains(err.Error(), reply) || len(blame) > 0 {
+			t.Errorf("%s: %v, and the events %v", reply, err, blame)
+		}
+	}
+}

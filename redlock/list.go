@@ -126,10 +126,15 @@ func (l *listing) scan(ctx context.Context) ([]node.LockRef, error) {
 		}
 	}
 	l.recordOutage(votes)
+	return sortedRefs(refs), nil
+}
+
+// sortedRefs sorts refs in place, and removes duplicates.
+func sortedRefs(refs []node.LockRef) []node.LockRef {
 	slices.SortFunc(refs, func(a, b node.LockRef) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Primitive, b.Primitive))
 	})
-	return slices.Compact(refs), nil
+	return slices.Compact(refs)
 }
 
 // scanMaster returns the keys of matching locks on n.
@@ -181,9 +186,9 @@ func (l *listing) newSpec(ref node.LockRef) (*lockSpec, bool) {
 	return ls, checkNameLen(ref.Name) == nil && ls.setKeys(0, ref.Name) == nil
 }
 
-// recordOutage sets l.outage unless a majority has answered. WRONGTYPE counts as an answer: the key is not a lock.
+// recordOutage sets l.outage unless a majority has answered. A bad name is an answer: the key is not a lock.
 func (l *listing) recordOutage(votes []node.Vote) {
-	answered := func(v node.Vote) bool { return v.Err == nil || strings.Contains(v.Err.Error(), "WRONGTYPE") }
+	answered := func(v node.Vote) bool { return v.Err == nil || v.BadName }
 	if l.outage == nil && !quorum.Majority(votes, answered) {
 		err := l.newError(ErrNoQuorum)
 		err.Votes = (&lockSpec{client: l.client}).nodeVotes(votes)

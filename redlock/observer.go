@@ -54,7 +54,8 @@ func (c *Client) ObserveWith(keep func(ctx context.Context) context.Context, o O
 			}
 		},
 		OnPanic: func(p any) {
-			c.config.logs.Log(slog.LevelError, "redlock: an observer panicked", slog.String("panic", fmt.Sprint(p)))
+			c.config.logs.Log(dispatch.Danger, slog.LevelError, "redlock: an observer panicked",
+				slog.String("panic", fmt.Sprint(p)))
 		},
 	}}
 	c.observers.add(sub)
@@ -131,8 +132,8 @@ func (c *Client) emit(ctx context.Context, event func() Event) {
 	for _, sub := range c.observers.subscribers {
 		if !sub.Put(item) {
 			sub.warnedSlow.Do(func() {
-				c.config.logs.Log(slog.LevelError, "redlock: an observer is too slow and misses events; logged once",
-					slog.Int("behind", dispatch.Capacity))
+				c.config.logs.Log(dispatch.Danger, slog.LevelError,
+					"redlock: an observer is too slow and misses events; logged once", slog.Int("behind", dispatch.Capacity))
 			})
 		}
 	}

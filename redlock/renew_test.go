@@ -411,3 +411,23 @@ func TestExtend_NoRepairAfterMajorityLoss(t *testing.T) {
 	locktest.AwaitNoLeaks(t, servers)
 	locktest.WantErr(t, l.Release(context.Background()), redlock.ErrLeaseLost, redlock.ErrReleased)
 }
+
+func TestExtend_InterruptedRetryKeepsOutage(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		c.Inject(locktest.Disconnect)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(ms, func() {
+			c.Inject(func(*node.Op) locktest.Fault {
+				cancel()
+				return locktest.Fault{Delay: ms}
+			})
+		})
+		err := l.Extend(ctx, ttl)
+		for _, want := range []error{context.Canceled, redlock.ErrNoQuorum, locktest.ErrReplyLost} {
+			locktest.WantErr(t, err, want)
+		}
+		c.Inject(nil)
+	})
+}

@@ -49,35 +49,35 @@ var nodeChecks = []nodeCheck{
 		problem:     "is a replica",
 		consequence: "It cannot grant locks, and it may lag behind its master.",
 		advice:      "Use independent masters.",
-	}, func(h redlock.NodeHealth) bool { return h.Role == "slave" || errorContains(h.Err, "READONLY") }},
+	}, func(h redlock.NodeHealth) bool {
+		return h.Role == "slave" || redisnode.FaultOf(h.Err) == redisnode.Replica
+	}},
 	{finding{
 		isFailure:   true,
 		problem:     "is a shard of a Redis Cluster",
 		consequence: "Shards own disjoint keys, so they cannot form a quorum for a lock.",
 		advice:      "Use independent masters, or a whole healthy cluster as one master: redis+cluster://host:port.",
 	}, func(h redlock.NodeHealth) bool {
-		return errors.Is(h.Err, redisnode.ErrShard) || errorContains(h.Err, "MOVED", "CLUSTERDOWN")
+		return errors.Is(h.Err, redisnode.ErrShard) || hasFault(redisnode.Moved, redisnode.ClusterDown)(h)
 	}},
 	{finding{
 		isFailure:   true,
 		problem:     "refuses the user or the password",
 		consequence: "It cannot vote, which reduces fault tolerance.",
 		advice:      "Check the credentials. In a URL, special characters must be percent-encoded.",
-	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "NOAUTH", "WRONGPASS") }},
+	}, hasFault(redisnode.BadCredentials)},
 	{finding{
 		isFailure:   true,
 		problem:     "does not give this user all rights that locks need",
 		consequence: "Without these ACL permissions, lock operations fail or waiters wake up late.",
 		advice:      aclPlaceholder,
-	}, func(h redlock.NodeHealth) bool {
-		return errorContains(h.Err, "NOPERM", "no permissions", "ACL failure", "The user executing the script")
-	}},
+	}, hasFault(redisnode.NoPermission)},
 	{finding{
 		isFailure:   true,
 		problem:     "refuses writes",
 		consequence: "It cannot vote, which reduces fault tolerance.",
 		advice:      "Free its disk after MISCONF, raise maxmemory after OOM, or reconnect its replicas after NOREPLICAS.",
-	}, func(h redlock.NodeHealth) bool { return errorContains(h.Err, "MISCONF", "OOM ", "NOREPLICAS") }},
+	}, hasFault(redisnode.NoWrites)},
 	{finding{
 		isFailure:   true,
 		problem:     "gives no usable answer",
@@ -148,14 +148,9 @@ func persistenceCheck(s *survey) nodeCheck {
 
 func isVolatile(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }
 
-// errorContains reports whether the message of err contains any of words.
-func errorContains(err error, words ...string) bool {
-	for _, word := range words {
-		if err != nil && strings.Contains(err.Error(), word) {
-			return true
-		}
-	}
-	return false
+// hasFault returns a test for a master that has replied with one of the faults.
+func hasFault(faults ...redisnode.Fault) func(redlock.NodeHealth) bool {
+	return func(h redlock.NodeHealth) bool { return slices.Contains(faults, redisnode.FaultOf(h.Err)) }
 }
 
 // diagnoseNodes returns one finding per problem, naming all affected masters.

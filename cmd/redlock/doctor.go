@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
-	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -88,14 +88,14 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 	if s.nodes == nil {
 		return lockError(s.err, exitNotAcquired)
 	}
-	if s.unused { // no client has been refused yet, so a note describes the first pause
+	if s.unused { // no client has been refused yet, so a note describes the first quarantine
 		s.ignoreQuarantines()
 	}
 	outage := s.outage()
 	c.probePermissions(ctx, client, s.nodes)
 	leftovers, _ := c.diagnoseLeftovers(ctx, client, s.nodes) // the other checks report an unusable master
-	clients := bridge.Redlock.Roster(ctx, client, s.nodes)
-	findings := slices.Concat(diagnoseNodes(&s), c.diagnoseSettings(s.nodes), leftovers, diagnoseClients(clients))
+	clients := s.clients()
+	findings := slices.Concat(diagnoseNodes(s), c.diagnoseSettings(s.nodes), leftovers, diagnoseClients(clients))
 	if outage != nil {
 		findings = append(findings, finding{
 			isFailure:   true,
@@ -105,7 +105,7 @@ func (c *clientConfig) checkMasters(ctx context.Context, out io.Writer) error {
 		})
 	}
 	worst := c.printFindings(out, findings)
-	c.printNotes(out, &s)
+	c.printNotes(out, s)
 	c.printNamespaces(ctx, out, s.nodes)
 	printClients(out, clients)
 	if worst > 0 {
@@ -159,10 +159,7 @@ func (c *clientConfig) probePermissions(ctx context.Context, client *redlock.Cli
 
 // probePubSub subscribes and publishes, as clients do under contention.
 func (c *clientConfig) probePubSub(ctx context.Context, m env.Master) error {
-	channel := "redlock:calls:doctor"
-	if c.Prefix != "" {
-		channel = c.Prefix + ":" + channel
-	}
+	channel := node.Channel(c.Prefix, "doctor")
 	client := m.NewClient(c.NodeTimeout)
 	defer func() { _ = client.Close() }()
 	messages := client.Subscribe(ctx, channel)

@@ -122,7 +122,10 @@ func TestDoctor_AgreesWithRunOnEveryTopology(t *testing.T) {
 	for _, scheme := range []string{"redis://", "redis+cluster://"} {
 		t.Setenv(nodesVariable, servers[1].Addr+" redis+sentinel://"+sentinel+"?master_name=m0 "+scheme+endpoint[0].Addr)
 		expectOutput(t, exitWarnings, "the restart guard is off, because .* checks hash slots", "doctor")
-		expectOutput(t, 0, "^redlock: warning: the restart guard is off, .*\n$", "run", "--wait", "0", "job", "--", "true")
+		const warning = "^redlock: warning: the restart guard is off, .*\n$"
+		expectOutput(t, 0, warning, "run", "--wait", "0", "job", "--", "true")
+		expectOutput(t, 0, warning, "run", "-q", "--restart-guard", "on", "--wait", "0", "job", "--", "true")
+		expectOutput(t, 0, "^$", "run", "-q", "--wait", "0", "job", "--", "true")
 	}
 	t.Setenv(nodesVariable, endpoint[0].Addr)
 	endpoint[0].DB.Set(t.Context(), "lock:stuck", "holder", 0)

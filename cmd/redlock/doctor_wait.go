@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
@@ -31,30 +32,41 @@ func (o *doctorOptions) awaitVoting(ctx context.Context, out io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()
+	return o.pollVoting(ctx, out, func() ([]finding, error) { return o.checkVoting(ctx, client) })
+}
+
+// pollVoting repeats check until it finds no problem, it finds the same leftover twice, or ctx is done.
+func (o *doctorOptions) pollVoting(ctx context.Context, out io.Writer, check func() ([]finding, error)) error {
 	var suspects []finding
+	var problem error
 	for {
-		leftovers, err := o.checkVoting(ctx, client)
+		leftovers, err := check()
 		switch {
 		case err == nil && len(leftovers) == 0:
-			fmt.Fprintf(out, "All %d masters vote.\n", len(o.masters))
+			fmt.Fprintln(out, allVote(len(o.masters)))
 			return nil
 		case slices.ContainsFunc(leftovers, func(f finding) bool { return slices.Contains(suspects, f) }):
 			// Seen twice, it is not merely being acquired or released.
 			o.printFindings(out, leftovers)
 			return &exitError{code: exitFailures, err: errLeftover}
+		case ctx.Err() != nil && problem != nil: // an interrupted check knows less than the one before
 		case err == nil:
-			err = errLeftover
+			suspects, problem = leftovers, errLeftover
 		default:
-			err = fmt.Errorf("not all masters vote after %v: %w", o.wait, err)
+			suspects, problem = leftovers, fmt.Errorf("not all masters vote after %v: %w", o.wait, err)
 		}
-		suspects = leftovers
-		select {
-		case <-ctx.Done():
-			o.printFindings(out, leftovers)
-			return &exitError{code: exitFailures, err: err}
-		case <-time.After(votePollInterval):
+		if !await.Sleep(votePollInterval, ctx.Done(), nil) {
+			o.printFindings(out, suspects)
+			return &exitError{code: exitFailures, err: problem}
 		}
 	}
+}
+
+func allVote(masters int) string {
+	if masters == 1 {
+		return "The master votes."
+	}
+	return fmt.Sprintf("All %d masters vote.", masters)
 }
 
 var errLeftover = errors.New("all masters vote, but restart or add none while a long lock is on a minority of them")

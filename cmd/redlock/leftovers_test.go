@@ -3,6 +3,8 @@
 package main
 
 import (
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -80,4 +82,40 @@ func snapshot(t *testing.T, s *redistest.Server) (restore func()) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestIsLeftover(t *testing.T) {
+	has := func(ttl time.Duration) redlock.NodeStatus {
+		return redlock.NodeStatus{Holders: []redlock.Holder{{ID: "a", TTL: ttl}}}
+	}
+	for name, tt := range map[string]struct {
+		nodes []redlock.NodeStatus
+		want  bool
+	}{
+		"long, on a minority":   {[]redlock.NodeStatus{has(time.Hour), {}, {}}, true},
+		"short, on a minority":  {[]redlock.NodeStatus{has(time.Second), {}, {}}, false},
+		"on a majority":         {[]redlock.NodeStatus{has(time.Hour), has(time.Hour), {}}, false},
+		"perhaps on a majority": {[]redlock.NodeStatus{has(time.Hour), {Err: io.EOF}, {}}, false},
+	} {
+		if got := isLeftover(tt.nodes, "a", time.Minute); got != tt.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A limit on the size of a reply stands in for the time in which a master serves nobody else.
+func TestDoctor_ReadsLongLocksInPages(t *testing.T) {
+	servers, client := startMasters(t)
+	for batch := range 10 {
+		names := make([]string, 200)
+		for i := range names {
+			names[i] = fmt.Sprint("job:", batch, ":", i)
+		}
+		mustAcquire(t, client.Group(names, redlock.WithTTL(time.Hour+time.Duration(batch)*time.Minute)))
+	}
+	awaitIndexed(t, servers, 2000)
+	for _, s := range servers {
+		s.DB.ConfigSet(t.Context(), "client-output-buffer-limit", "normal 128kb 0 0")
+	}
+	expectOutput(t, 0, "^All 3 masters vote.\n$", "doctor", "--wait", "30s")
 }

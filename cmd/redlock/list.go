@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/redquorum/locks/internal/node"
 )
 
 const listLong = `List the locks that have holders or waiters, with the columns of redlock status.
@@ -52,7 +54,7 @@ func newListCommand() *cobra.Command {
 			return o.load()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.logger = o.newWarningLogger(cmd.ErrOrStderr(), true)
+			o.logger = newWarningLogger(cmd.ErrOrStderr(), true)
 			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
@@ -95,7 +97,7 @@ func listHint(command, prefix, name string) error {
 
 // keyHint returns a pointer to redlock list if name looks like a Redis key, otherwise nil.
 func keyHint(prefix, name string) error {
-	if strings.HasPrefix(name, "{") && strings.Contains(name, "}:redlock:") {
+	if node.LooksDerived(name) {
 		return fmt.Errorf("hint: %q looks like a Redis key; for the names of locks, try redlock list", name)
 	}
 	if rest, ok := strings.CutPrefix(name, prefix+":"); ok && prefix != "" {

@@ -68,23 +68,14 @@ func (c *clientConfig) otherNamespaces(ctx context.Context, m env.Master) (found
 		if err != nil || conn.Select(ctx, db).Err() != nil {
 			continue
 		}
-		for keys := conn.Scan(ctx, 0, "{*}:redlock:node*", 1000).Iterator(); keys.Next(ctx); {
-			prefix, ok := recordPrefix(keys.Val())
+		for keys := conn.Scan(ctx, 0, node.RecordPattern, 1000).Iterator(); keys.Next(ctx); {
+			prefix, ok := node.ParseRecordKey(keys.Val())
 			if ok && (db != m.DB() || keys.Val() != node.RecordKey(c.Prefix)) {
 				found = append(found, fmt.Sprintf("%s in database %d", describePrefix(prefix), db))
 			}
 		}
 	}
 	return found
-}
-
-// recordPrefix reverses [node.RecordKey]. It reports false for any other key.
-func recordPrefix(key string) (prefix string, ok bool) {
-	tag, rest, _ := strings.Cut(strings.TrimPrefix(key, "{"), "}:redlock:node")
-	if prefix, ok = strings.CutPrefix(rest, ":"); !ok {
-		prefix = tag
-	}
-	return prefix, node.RecordKey(prefix) == key && !strings.HasSuffix(key, ":last") // which accompanies each record
 }
 
 func describePrefix(prefix string) string {

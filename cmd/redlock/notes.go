@@ -30,6 +30,12 @@ const otherGuardNote = `note: other clients use the restart guard on these maste
   All clients need it, including redlock run. Set REDLOCK_RESTART_GUARD=on, and REDLOCK_MAX_TTL to their WithMaxTTL.
   If they have all stopped using it, set REDLOCK_RESTART_GUARD=off.`
 
+// unguardedNote is a format string that takes the label of a client.
+const unguardedNote = `note: these settings turn the restart guard on, but client %q does not use it
+  That client trusts a master that is restarted, flushed or replaced by a replica, and can acquire a held lock.
+  Give it redlock.WithRestartGuard(true). Only redlock.OpenEnv and this command read REDLOCK_RESTART_GUARD.
+`
+
 // firstUseNote is a format string that takes --max-ttl.
 const firstUseNote = `note: no client has used the restart guard on this master since it was last empty
   The first one will be granted no lock for up to %v, because a new master looks like one that has lost its locks.
@@ -40,6 +46,12 @@ const firstUseNote = `note: no client has used the restart guard on this master 
 const volatileNote = `note: no append-only file is written by %s
   The restart guard makes that safe, but held leases are lost if a majority of the masters restarts at once.
   To keep them, set appendonly yes in the configuration file.
+`
+
+// maxTTLNote is a format string that takes the clients' settings.
+const maxTTLNote = `note: the clients disagree on WithMaxTTL: %s
+  After a restart, a lock that lasts longer than the shortest of them can get a second holder.
+  Give all clients the same REDLOCK_MAX_TTL.
 `
 
 // printNotes prints the advice that does not affect the exit code of doctor.
@@ -54,11 +66,15 @@ func (c *clientConfig) printNotes(out io.Writer, s *survey) {
 			volatile = append(volatile, escape(h.Node))
 		}
 	}
-	switch {
-	case s.unused:
+	if s.unused {
 		fmt.Fprintf(out, firstUseNote, c.MaxTTL)
-	case c.wantsRestartGuard(), s.isSlotted():
-	case s.guarded:
+	}
+	switch unguarded := s.unguardedClient(); {
+	case s.isSlotted():
+	case s.wantsGuard && unguarded != nil:
+		fmt.Fprintf(out, unguardedNote, unguarded.Label)
+	case s.wantsGuard:
+	case s.showsGuard():
 		fmt.Fprintln(out, otherGuardNote)
 	default:
 		fmt.Fprintln(out, guardNote)
@@ -68,6 +84,14 @@ func (c *clientConfig) printNotes(out io.Writer, s *survey) {
 	}
 	if mayBeShared(s.nodes) {
 		fmt.Fprintln(out, fenceNote)
+	}
+	if settings := guardSettings(s.clients()); len(settings) > 1 && s.unguardedClient() == nil {
+		fmt.Fprintf(out, maxTTLNote, escape(strings.Join(settings, ", ")))
+	}
+	for _, w := range c.UnknownVariables() {
+		if !w.Misspelled {
+			fmt.Fprintf(out, "note: %s\n  %s %s\n", w.Problem, w.Consequence, w.Advice)
+		}
 	}
 }
 

@@ -7,8 +7,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/roster"
 	"github.com/redquorum/locks/redlock"
 )
+
+func noClients() []*roster.Entry { return nil }
 
 func TestPrintNotes_Redis6BehindSentinel(t *testing.T) {
 	masters := []env.Master{{Server: &redis.Options{}}, {Sentinel: &redis.FailoverOptions{}}}
@@ -20,7 +23,7 @@ func TestPrintNotes_Redis6BehindSentinel(t *testing.T) {
 		nodes := []redlock.NodeHealth{{Node: "direct", Version: version}, {Node: "monitored", Version: version}}
 		var out strings.Builder
 		c := clientConfig{Settings: env.Settings{RestartGuard: env.On}, masters: masters}
-		c.printNotes(&out, &survey{nodes: nodes})
+		c.printNotes(&out, &survey{nodes: nodes, wantsGuard: true, clients: noClients})
 		if got, _, _ := strings.Cut(out.String(), "\n"); got != want {
 			t.Errorf("version %q: first line is %q, want %q", version, got, want)
 		}
@@ -35,7 +38,9 @@ func TestPrintNotes_RecommendsGuard(t *testing.T) {
 	}{{env.Auto, false, true}, {env.On, false, false}, {env.Auto, true, false}} {
 		c := clientConfig{Settings: env.Settings{URLs: []string{"a"}, RestartGuard: tt.guard}}
 		var out strings.Builder
-		c.printNotes(&out, &survey{nodes: []redlock.NodeHealth{{Slotted: tt.slotted}}})
+		c.printNotes(&out, &survey{
+			nodes: []redlock.NodeHealth{{Slotted: tt.slotted}}, wantsGuard: c.wantsRestartGuard(), clients: noClients,
+		})
 		if strings.Contains(out.String(), guardNote) != tt.want {
 			t.Errorf("%+v:\n%s", tt, out.String())
 		}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
@@ -50,11 +51,8 @@ func TestRoster_RunAndDoctorNameOtherClient(t *testing.T) {
 		}
 	}
 
-	const halfDay = 12 * 3600 * 1000
 	for _, s := range servers {
-		for _, card := range s.DB.ZRange(t.Context(), key, 0, -1).Val() {
-			s.DB.ZIncrBy(t.Context(), key, -halfDay, card)
-		}
+		ageCards(t, s, 12*time.Hour)
 	}
 	code, output = runDoctor(t, nodes...)
 	if code == exitFailures || strings.Contains(output, "disagree") || strings.Count(output, " 12h") != 2 {

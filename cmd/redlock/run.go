@@ -17,6 +17,7 @@ import (
 	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -81,7 +82,7 @@ func newRunCommand() *cobra.Command {
 	f.BoolVar(&o.writer, "writer", false, "acquire a read-write lock for writing")
 	f.BoolVar(&o.fair, "fair", false, "acquire the lock in FIFO order")
 	f.BoolVarP(&o.quiet, "quiet", "q", false,
-		"suppress contention messages, and warnings about settings that may be deliberate")
+		"omit contention messages and advice; print only errors and dangers")
 	f.BoolVar(&o.keepEnv, "keep-env", false, "pass REDLOCK_NODES and REDLOCK_PASSWORD on to the command")
 	f.StringVar(&o.Label, "label", "", "holder name shown to other clients (default: host and PID)")
 	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotAcquired, "exit `CODE` if the lock is held elsewhere")
@@ -104,7 +105,7 @@ func (o *runOptions) run(ctx context.Context) error {
 	if err != nil {
 		return commandError(o.argv, err)
 	}
-	o.logger = o.newWarningLogger(o.stderr, o.quiet)
+	o.logger = newWarningLogger(o.stderr, o.quiet)
 	client, err := o.openLockClient()
 	if err != nil {
 		return err
@@ -236,7 +237,11 @@ func (o *runOptions) acquireLock(ctx context.Context, client *redlock.Client) (*
 	if o.wait > 0 {
 		opts = append(opts, redlock.WithWait(max(redlock.MinDuration, o.wait-time.Since(start))))
 	}
-	return o.locker(client, opts...).Acquire(ctx)
+	lease, waitErr := o.locker(client, opts...).Acquire(ctx)
+	if errors.Is(waitErr, redlock.ErrWaitExpired) && errors.Is(waitErr, quorum.ErrInterrupted) {
+		return nil, err // the wait was too short for a reply, so the first attempt knows more
+	}
+	return lease, waitErr
 }
 
 // outerVariable lists the public holder IDs of all enclosing invocations of redlock run.

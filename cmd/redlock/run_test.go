@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
@@ -307,4 +308,24 @@ func TestRun_LabelFromEnvironment(t *testing.T) {
 	start(t, strings.Split(os.Getenv(nodesVariable), ","), "run", "job", "--", "sh", "-c", "touch "+isReady+"; sleep 60")
 	redistest.Eventually(t, "it runs", exists(ready))
 	expectOutput(t, 0, `job mutex held pod-7 `, "status", "job")
+}
+
+// The wait ends before its first reply arrives, so only the attempt before it has seen the holder.
+func TestRun_ShortWaitReportsHolder(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, 1)[0]
+	server.DB.Set(t.Context(), "lock:job", "holder", time.Hour)
+	far := redistest.NewSlowProxy(t, server.Addr)
+	far.Set(20 * time.Millisecond)
+	start(t, []string{far.Addr}, "run", "--wait", "10ms", "-q", "-E", "0", "job", "--", "false").expect(0, 0, "")
+}
+
+func TestRun_WaitReportsLaterOutage(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, 1)[0]
+	server.DB.Set(t.Context(), "lock:job", "holder", time.Hour)
+	r := start(t, []string{server.Addr}, "run", "--wait", "5s", "job", "--", "true")
+	redistest.Eventually(t, "it waits", func() bool { return queueLength(t, []*redistest.Server{server}, "job") == 1 })
+	server.Kill()
+	r.expectText(exitNoQuorum, "wait expired: no quorum")
 }

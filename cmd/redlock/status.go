@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -45,7 +45,7 @@ func newStatusCommand() *cobra.Command {
 		Args:                  func(*cobra.Command, []string) error { return o.load() },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.stderr = cmd.ErrOrStderr()
-			o.logger = o.newWarningLogger(o.stderr, true)
+			o.logger = newWarningLogger(o.stderr, true)
 			return o.run(cmd.Context(), cmd.OutOrStdout(), args)
 		},
 	}
@@ -99,7 +99,7 @@ func inspectLocks(ctx context.Context, client *redlock.Client, name string) (fou
 	var invalid error
 	for _, l := range all {
 		status, problem := l.handle.Inspect(ctx)
-		if errors.Is(problem, redlock.ErrInvalid) || redis.HasErrorPrefix(problem, "CROSSSLOT") {
+		if errors.Is(problem, redlock.ErrInvalid) || redisnode.FaultOf(problem) == redisnode.CrossSlot {
 			invalid = cmp.Or(invalid, lockError(problem, exitNotAcquired))
 			continue
 		}

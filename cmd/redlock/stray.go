@@ -15,7 +15,7 @@ import (
 )
 
 // checkStrayWords looks for words that count as lock names, but were probably meant as something else. line is the
-// whole command line. The warnings ignore --quiet, because a deliberate name can be moved to the front.
+// whole command line. Only redlock run prints guesses, as no other subcommand has --quiet to omit them.
 func checkStrayWords(cmd *cobra.Command, line []string) error {
 	if end := slices.Index(line, "--"); end >= 0 {
 		line = line[:end]
@@ -23,9 +23,9 @@ func checkStrayWords(cmd *cobra.Command, line []string) error {
 	if err := rejectBoolValue(cmd, line); err != nil {
 		return err
 	}
-	warnings := strayValueWarnings(cmd, line)
-	if cmd.Name() == "run" {
-		warnings = append(warnings, strayNameWarnings(cmd.Flags().Args()[:cmd.ArgsLenAtDash()])...)
+	warnings, guesses := strayValueWarnings(cmd, line)
+	if quiet, err := cmd.Flags().GetBool("quiet"); err == nil && !quiet {
+		warnings = slices.Concat(warnings, guesses, strayNameWarnings(cmd.Flags().Args()[:cmd.ArgsLenAtDash()]))
 	}
 	for _, warning := range warnings {
 		printWarning(cmd.ErrOrStderr(), "%s", warning)
@@ -61,7 +61,8 @@ var (
 )
 
 // strayValueWarnings returns a warning for each flag whose value seems to be missing, or to continue in the next word.
-func strayValueWarnings(cmd *cobra.Command, line []string) (warnings []string) {
+// Only a URL after a master is certain: nobody names a lock like that, and the quorum would lack a master.
+func strayValueWarnings(cmd *cobra.Command, line []string) (certain, guesses []string) {
 	for i, word := range line {
 		name, value, hasValue := strings.Cut(strings.TrimPrefix(word, "--"), "=")
 		flag, rest := cmd.Flags().Lookup(name), line[i+1:]
@@ -73,19 +74,24 @@ func strayValueWarnings(cmd *cobra.Command, line []string) (warnings []string) {
 		}
 		switch {
 		case !hasValue && dashPattern.MatchString(value):
-			warnings = append(warnings, fmt.Sprintf("%q is the value of --%s, not a flag: "+
+			guesses = append(guesses, fmt.Sprintf("%q is the value of --%s, not a flag: "+
 				"add the missing value, or join the two with = if this is intended", redact(value), name))
 		case name == "node":
 			for ; len(rest) > 0 && resemblesMaster(rest[0], value); rest = rest[1:] {
-				warnings = append(warnings, fmt.Sprintf("%q is used as a lock name, not as a master: "+
-					"write --node before each master", redact(rest[0])))
+				warning := fmt.Sprintf("%q is used as a lock name, not as a master: write --node before each master",
+					redact(rest[0]))
+				if strings.Contains(rest[0], "://") {
+					certain = append(certain, warning)
+				} else {
+					guesses = append(guesses, warning)
+				}
 			}
 		case flag.Value.Type() == "duration" && len(rest) > 0 && durationPattern.MatchString(rest[0]):
-			warnings = append(warnings, fmt.Sprintf("%q is used as a lock name, not as a part of --%s %s: "+
+			guesses = append(guesses, fmt.Sprintf("%q is used as a lock name, not as a part of --%s %s: "+
 				"write a duration as one word, such as 1h30m", rest[0], name, value))
 		}
 	}
-	return warnings
+	return certain, guesses
 }
 
 var portPattern = regexp.MustCompile(`:(\d+)(/\d*)?$`)

@@ -4,52 +4,78 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/roster"
 	"github.com/redquorum/locks/redlock"
 )
 
 // survey is the health of the masters as the clients that use locks find it.
 type survey struct {
 	nodes   []redlock.NodeHealth
-	err     error // of Health
-	guarded bool  // the clients use the restart guard, according to the settings or to the masters
-	unused  bool  // the guard is requested for a single master, on which no client has used it
+	servers []*node.Server         // by master: its reply, or nil
+	err     error                  // of Health
+	clients func() []*roster.Entry // the cards on the masters, newest first; the first call reads them
+
+	wantsGuard bool // the settings turn the restart guard on
+	mayGuard   bool // they do not turn it off
+	unused     bool // they turn it on for a single master, on which no client has used it
 }
 
-// surveyMasters probes the masters. Services often turn the restart guard on in their code, where this command cannot
-// see it. If the settings leave it open, a restart record on any master therefore shows that the guard is in use.
-func (c *clientConfig) surveyMasters(ctx context.Context, client *redlock.Client) survey {
-	s := survey{guarded: c.wantsRestartGuard()}
-	s.nodes, s.err = client.Health(ctx)
+// surveyMasters probes the masters. It shows quarantines only if they stop somebody: this command, or the clients.
+func (c *clientConfig) surveyMasters(ctx context.Context, client *redlock.Client) *survey {
+	s := &survey{wantsGuard: c.wantsRestartGuard(), mayGuard: c.RestartGuard != env.Off}
+	s.nodes, s.servers, s.err = bridge.Redlock.Probe(ctx, client)
+	s.clients = sync.OnceValue(func() []*roster.Entry { return bridge.Redlock.Roster(ctx, client, s.nodes) })
 	switch {
-	case s.guarded:
-		s.unused = len(s.nodes) == 1 && s.nodes[0].Silent > 0 && !c.hasRestartRecord(ctx, s.nodes)
-	case c.RestartGuard == env.Auto && c.hasRestartRecord(ctx, s.nodes):
-		s.guarded = true
-	default:
+	case !slices.ContainsFunc(s.nodes, func(h redlock.NodeHealth) bool { return h.Silent > 0 }):
+	case s.wantsGuard:
+		s.unused = len(s.nodes) == 1 && s.servers[0].Stored == ""
+	case !s.showsGuard():
 		s.ignoreQuarantines()
 	}
 	return s
 }
 
-// hasRestartRecord reports whether any of the masters that have answered has a restart record. A failed lookup counts
-// as a record, so that it cannot hide a quarantine.
-func (c *clientConfig) hasRestartRecord(ctx context.Context, nodes []redlock.NodeHealth) bool {
-	for i := range nodes {
-		if !supportsGuard(nodes[i]) {
-			continue
-		}
-		client := c.masters[i].NewClient(c.NodeTimeout)
-		found, err := client.Exists(ctx, node.RecordKey(c.Prefix)).Result()
-		_ = client.Close()
-		if found > 0 || err != nil {
-			return true
+// showsGuard reports whether the masters show that a client uses the restart guard. Services often turn it on in their
+// code, where this command cannot see it.
+func (s *survey) showsGuard() bool {
+	if !s.mayGuard {
+		return false
+	}
+	hasRecord := false
+	for i, h := range s.nodes {
+		// Only a client with the restart guard writes a record. That of an earlier process may be years old.
+		if supportsGuard(h) && s.servers[i].Stored.RunID() == h.ID {
+			if h.Silent > 0 {
+				return true
+			}
+			hasRecord = true
 		}
 	}
-	return false
+	if recent := roster.Recent(s.clients()); len(recent) > 0 {
+		return slices.ContainsFunc(recent, (*roster.Entry).Guarded)
+	}
+	return hasRecord // from a release without cards
+}
+
+// unguardedClient returns a recent client without the restart guard, or nil.
+func (s *survey) unguardedClient() *roster.Entry {
+	for _, e := range roster.Recent(s.clients()) {
+		if !e.Guarded() {
+			return e
+		}
+	}
+	return nil
+}
+
+// isProtected reports whether the restart guard keeps a master that has lost its locks from granting them again.
+func (s *survey) isProtected() bool {
+	return (s.wantsGuard || s.showsGuard()) && !s.isSlotted() && s.unguardedClient() == nil
 }
 
 // supportsGuard reports whether a master has answered, and the restart guard can detect its restarts.
@@ -73,6 +99,3 @@ func (s *survey) outage() error {
 func (s *survey) isSlotted() bool {
 	return slices.ContainsFunc(s.nodes, func(h redlock.NodeHealth) bool { return h.Slotted })
 }
-
-// isProtected reports whether the restart guard keeps a master that has lost its locks from granting them again.
-func (s *survey) isProtected() bool { return s.guarded && !s.isSlotted() }

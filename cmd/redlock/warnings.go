@@ -5,44 +5,29 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strings"
+
+	"github.com/redquorum/locks/internal/dispatch"
 )
 
-// availabilityWarnings are fragments of the library's log messages about outages. They are never printed: an outage
-// that affects the command is reported as its error.
-var availabilityWarnings = []string{
-	"a master gives no usable answer", "a master does not vote", "a master sends no messages", "no quorum", "lease lost",
-}
-
-// warningHandler is a [slog.Handler] that prints the library's warnings and errors. It lists what to omit rather than
-// what to print, so that a new warning about safety cannot go unreported.
+// warningHandler is a [slog.Handler] that prints the library's warnings and errors.
 type warningHandler struct {
-	w    io.Writer
-	omit []string // fragments of messages
+	w     io.Writer
+	quiet bool
 }
 
-// newWarningLogger returns a logger that prints to w. If quiet is set, it also omits the warnings about settings that
-// may be deliberate, which cron would otherwise mail on every run.
-func (c *clientConfig) newWarningLogger(w io.Writer, quiet bool) *slog.Logger {
-	omit := slices.Clone(availabilityWarnings)
-	if quiet {
-		omit = append(omit, "the number of masters is even", "ends in a colon")
-		if len(c.URLs) > 1 { // a restarted master copies a long lock from the others
-			omit = append(omit, "a lock lasts longer than")
-		}
-	}
-	return slog.New(warningHandler{w, omit})
+// newWarningLogger returns a logger that prints to w. If quiet is set, it prints only dangers, as cron mails every
+// line. It never prints outages: one that affects the command is reported as its error.
+func newWarningLogger(w io.Writer, quiet bool) *slog.Logger {
+	return slog.New(warningHandler{w, quiet})
 }
 
-func (warningHandler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn
+func (h warningHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	topic := dispatch.TopicOf(ctx)
+	return level >= slog.LevelWarn && (topic == dispatch.Danger || topic == dispatch.Advice && !h.quiet)
 }
 
 func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
-	if slices.ContainsFunc(h.omit, func(fragment string) bool { return strings.Contains(r.Message, fragment) }) {
-		return nil
-	}
 	line := flagNames.Replace(strings.TrimPrefix(r.Message, "redlock: "))
 	var details, sentences []string
 	for a := range r.Attrs {

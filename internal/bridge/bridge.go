@@ -3,6 +3,7 @@ package bridge
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -28,6 +29,12 @@ type Internals interface {
 	WithRand(r drift.Rand) redlock.ClientOption
 	// WithRoster sets whether the client stores its card and reports those of others. It is off by default for New.
 	WithRoster(on bool) redlock.ClientOption
+	// Probe is [redlock.Client.Health] for an operator, who needs no permission to write. It reads no cards. It also
+	// returns each master's reply, or nil if there is none.
+	Probe(ctx context.Context, c *redlock.Client) ([]redlock.NodeHealth, []*node.Server, error)
+	// MinorityLocks yields the long locks that only a minority of the masters has indexed, or one error. It reads the
+	// indexes of the masters that are marked in indexed.
+	MinorityLocks(ctx context.Context, c *redlock.Client, indexed []bool) iter.Seq2[redlock.LockInfo, error]
 	// Roster returns the cards on the masters of c, except on those that have an error in health.
 	Roster(ctx context.Context, c *redlock.Client, health []redlock.NodeHealth) []*roster.Entry
 	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.

@@ -20,8 +20,8 @@ func TestLogger_WritesEnabledRecordsAsynchronously(t *testing.T) {
 			<-unblock
 			return slog.New(slog.NewTextHandler(&out, nil))
 		})
-		l.Log(slog.LevelDebug, "hidden")
-		l.Log(slog.LevelWarn, "shown", slog.Int("n", 1))
+		l.Log(dispatch.Advice, slog.LevelDebug, "hidden")
+		l.Log(dispatch.Advice, slog.LevelWarn, "shown", slog.Int("n", 1))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		l.Flush(ctx) // must give up on the blocked logger

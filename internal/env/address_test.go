@@ -115,7 +115,7 @@ func TestMasters_RejectsSeveralHostsInOneURL(t *testing.T) {
 		}
 		separate := Settings{URLs: s.URLs}
 		if masters, err := separate.Masters(); err != nil || len(separate.Warnings(masters)) != 1 {
-			t.Errorf("%q as separate addresses: got %v and %q, want one warning", list, err, separate.Warnings(masters))
+			t.Errorf("%q as separate addresses: got %v and %v, want one warning", list, err, separate.Warnings(masters))
 		}
 	}
 }

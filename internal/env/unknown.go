@@ -23,9 +23,12 @@ var (
 	nonLetterPattern   = regexp.MustCompile(`[^A-Z]`)
 )
 
-// unknownVariableWarnings returns a warning for each REDLOCK_* variable that has a value but no effect. It omits the
-// value, which may be a password.
-func (s *Settings) unknownVariableWarnings() (warnings []Warning) {
+// UnknownVariables returns a warning for each REDLOCK_* variable that has a value but no effect, provided that
+// [Settings.Read] was called. It omits the value, which may be a password.
+func (s *Settings) UnknownVariables() (warnings []Warning) {
+	if !s.wasRead {
+		return nil
+	}
 	var settings []string
 	for _, v := range s.variables() {
 		settings = append(settings, v.name)
@@ -39,27 +42,38 @@ func (s *Settings) unknownVariableWarnings() (warnings []Warning) {
 		if upper := strings.ToUpper(name); slices.Contains(known, upper) && os.Getenv(upper) == value {
 			continue // Windows ignores case
 		}
-		warnings = append(warnings, Warning{
-			fmt.Sprintf("the variable %+q is unknown", name), "It is ignored.", spellingAdvice(name, settings),
-		})
+		advice, misspelled := spellingAdvice(name, settings)
+		warnings = append(warnings, Warning{fmt.Sprintf("the variable %+q is unknown", name), "It is ignored.", advice, misspelled})
 	}
 	return warnings
 }
 
 // spellingAdvice names the setting that an unknown variable resembles, or else all settings.
-func spellingAdvice(name string, settings []string) string {
+func spellingAdvice(name string, settings []string) (advice string, misspelled bool) {
 	letters := func(name string) string {
 		return strings.TrimPrefix(nonLetterPattern.ReplaceAllString(strings.ToUpper(name), ""), "REDLOCK")
 	}
 	typed := letters(name)
-	switch {
+	if typed == "PREFIX" {
+		typed = letters(keyPrefix)
+	}
+	switch i := slices.IndexFunc(settings, func(setting string) bool { return isTypoOf(typed, letters(setting)) }); {
+	case i >= 0:
+		return "Name it " + settings[i] + ".", true
 	case typed == "DB" || typed == "DATABASE":
-		return "Put the database in each master's URL, as in redis://host:6379/2."
-	case strings.HasSuffix(typed, "PREFIX"):
-		return "Name it " + keyPrefix + "."
+		return "Put the database in each master's URL, as in redis://host:6379/2.", false
+	default:
+		return "The settings are " + strings.Join(settings, ", ") + ".", false
 	}
-	if i := slices.IndexFunc(settings, func(setting string) bool { return letters(setting) == typed }); i >= 0 {
-		return "Name it " + settings[i] + "."
+}
+
+// isTypoOf reports whether a and b differ in at most one letter, or in the order of two adjacent ones.
+func isTypoOf(a, b string) bool {
+	for a != "" && b != "" && a[0] == b[0] {
+		a, b = a[1:], b[1:]
 	}
-	return "Remove it, or use one of " + strings.Join(settings, ", ") + "."
+	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return len(a) <= 1 && len(b) <= 1 || len(a) == 2 && b == a[1:]+a[:1]
 }

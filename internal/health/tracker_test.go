@@ -25,6 +25,7 @@ func TestTracker_Reports(t *testing.T) {
 		want    string // events and log levels, in order
 	}{
 		{"full queue is ignored", []reply{{0, node.Unanswered(node.ErrQueueFull)}}, ""},
+		{"bad name is ignored", []reply{{0, node.Vote{Err: errors.New("WRONGTYPE"), Permanent: true, BadName: true}}}, ""},
 		{"streak is reported once", []reply{{0, down}, {0, down}, {0, up}}, "a=false WARN a=true INFO"},
 		{"flapping is not logged", []reply{{0, down}, {0, up}, {0, down}}, "a=false WARN a=true INFO a=false"},
 		{

@@ -60,6 +60,14 @@ func LockKey(prefix, name string) string {
 	return prefix + ":" + name
 }
 
+// LooksDerived reports whether text has the form of a derived key.
+func LooksDerived(text string) bool {
+	return strings.HasPrefix(text, "{") && strings.Contains(text, "}"+namespace)
+}
+
+// Channel returns the pub/sub channel on which the client with this ID receives wake-ups.
+func Channel(prefix, id string) string { return LockKey(prefix, "redlock:calls:"+id) }
+
 // LockRef identifies a lock. [Writer] stands for both sides of a read-write lock.
 type LockRef struct {
 	Name      string

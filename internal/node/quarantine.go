@@ -133,3 +133,15 @@ func RecordKey(prefix string) string {
 	k.derive(derived{&key, "node"})
 	return key
 }
+
+// RecordPattern is a pattern for SCAN that matches the records of all prefixes, and some other keys.
+const RecordPattern = "{*}" + namespace + "node*"
+
+// ParseRecordKey reverses [RecordKey]. It reports false for any other key.
+func ParseRecordKey(key string) (prefix string, ok bool) {
+	tag, rest, _ := strings.Cut(strings.TrimPrefix(key, "{"), "}"+namespace+"node")
+	if prefix, ok = strings.CutPrefix(rest, ":"); !ok {
+		prefix = tag
+	}
+	return prefix, RecordKey(prefix) == key && !strings.HasSuffix(key, ":last") // which accompanies each record
+}

@@ -14,7 +14,7 @@ const bootstrapRounds = 4
 // Report is the reply of one node to [Engine.Probe].
 type Report struct {
 	Server     *node.Server // nil if there is no usable reply; then only Err is set
-	Err        error
+	Err        error        // with Server: the node refuses writes
 	Latency    time.Duration
 	Skew       time.Duration // its clock minus the local clock
 	Quarantine time.Duration // how much longer it does not vote on acquires

@@ -1,6 +1,9 @@
 package quorum
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/redquorum/locks/internal/node"
@@ -27,7 +30,7 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	}
 	remaining := restartStates{nodes: slices.Clone(states)}
 	for _, src := range sources {
-		if e.scanIndex(src, states[src].Record, store) {
+		if e.scanIndex(src, states[src].Record, store) == nil {
 			continue
 		}
 		remaining.nodes[src] = nil
@@ -38,20 +41,32 @@ func (e *Engine) copyLongLocks(states []*node.RestartState, dst int) bool {
 	return true
 }
 
-// scanIndex calls visit for each non-empty page of node i's index until visit returns false. It reports whether it has
+// LongLocks returns the entries in node i's index of long locks, which it reads in pages. An entry may be repeated.
+func (e *Engine) LongLocks(ctx context.Context, i int) (entries []node.Entry, err error) {
+	err = e.scanIndex(i, "", func(page *node.Page) bool {
+		entries = append(entries, page.Entries...)
+		return ctx.Err() == nil
+	})
+	return entries, err
+}
+
+var errScanEnded = errors.New("the scan of the long locks was interrupted")
+
+// scanIndex calls visit for each non-empty page of node i's index until visit returns false. It returns nil if it has
 // visited all of them. A node whose record changes may have lost entries, so that ends the scan.
-func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) bool {
+func (e *Engine) scanIndex(i int, record node.Record, visit func(*node.Page) bool) error {
 	for page := new(node.Page); ; {
-		state := e.callNode(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page}).Restart
+		v := e.callNode(i, &node.Op{Kind: node.ListLong, Guard: e.guard, Page: page})
+		state := v.Restart
 		if state == nil || state.Record != record && record != "" { // it is empty without permission to use INFO
-			return false
+			return cmp.Or(v.Err, errScanEnded)
 		}
 		page = state.Page
 		if len(page.Entries) > 0 && !visit(page) {
-			return false
+			return errScanEnded
 		}
 		if page.Next == 0 {
-			return true
+			return nil
 		}
 	}
 }

@@ -32,6 +32,9 @@ type Entry struct {
 // Live reports whether a client with this configuration has used locks within the last minute.
 func (e *Entry) Live() bool { return e.Age < liveFor }
 
+// Guarded reports whether clients with this configuration use the restart guard.
+func (e *Entry) Guarded() bool { return e.MaxTTL > 0 }
+
 // Mismatch reports whether e belongs to a live client that can hold the same lock as the reader.
 func (e *Entry) Mismatch() bool { return e.Disjoint && e.Live() }
 
@@ -77,6 +80,15 @@ func Distinct(newestFirst []*Entry) (distinct []*Entry) {
 		}
 	}
 	return distinct
+}
+
+// Recent returns the live entries or, if there are none, the newest, such as that of a cron job.
+func Recent(newestFirst []*Entry) []*Entry {
+	n := min(1, len(newestFirst))
+	for n < len(newestFirst) && newestFirst[n].Live() {
+		n++
+	}
+	return newestFirst[:n]
 }
 
 // maxShared returns how many masters the writer of e and the reader have in common, at most.

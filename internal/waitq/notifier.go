@@ -39,10 +39,7 @@ type subscription struct {
 }
 
 func newNotifier(config Config) *notifier {
-	channel := "redlock:calls:" + uuid.NewString()
-	if config.Prefix != "" {
-		channel = config.Prefix + ":" + channel
-	}
+	channel := node.Channel(config.Prefix, uuid.NewString())
 	return &notifier{config: config, channel: channel, waiters: map[string]*wakeup{}, departed: map[string]departure{}}
 }
 

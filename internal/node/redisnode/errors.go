@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -16,21 +15,6 @@ var (
 	errConnLost = errors.New("the connection was lost")
 )
 
-// permanentReplies identifies the error replies that persist until the configuration or the input changes. All others
-// are retried, as proxies and managed services have their own ways to report a failover.
-//
-// They match anywhere in a reply: Redis 6 wraps an error inside a script, and proxies add prefixes.
-var permanentReplies = []string{
-	// Authentication.
-	"NOAUTH", "WRONGPASS", "DENIED", "invalid password", "without any password configured", "no password is set",
-	// ACL permissions.
-	"NOPERM", "ACL failure", "The user executing the script",
-	// Commands that are disabled, or forbidden in scripts.
-	"unknown command", "Unknown Redis command", "Unknown command", "command is not allowed from script",
-	// Invalid input: a key of another type, a cluster addressed as a single server, or a missing database.
-	"WRONGTYPE", "CROSSSLOT", "MOVED ", "DB index is out of range", "SELECT is not allowed",
-}
-
 // classifyError reports whether err is an error reply or a configError, and if so whether it is permanent.
 func classifyError(err error) (replied, permanent bool) {
 	if _, ok := errors.AsType[configError](err); ok {
@@ -40,7 +24,7 @@ func classifyError(err error) (replied, permanent bool) {
 	if !errors.As(err, &reply) || errors.Is(err, redis.Nil) {
 		return false, false
 	}
-	return true, slices.ContainsFunc(permanentReplies, func(s string) bool { return strings.Contains(reply.Error(), s) })
+	return true, FaultOf(err).isPermanent()
 }
 
 // replyContains reports whether err is an error reply that contains text.
@@ -49,15 +33,12 @@ func replyContains(err error, text string) bool {
 	return ok && strings.Contains(reply.Error(), text)
 }
 
-func isCrossSlot(err error) bool {
-	return replyContains(err, "CROSSSLOT") || replyContains(err, "same slot")
-}
-
 // addRemedy adds the remedy to errors that do not name it.
 func (n *Node) addRemedy(err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
+	}
+	switch fault := FaultOf(err); {
 	case n.client != nil && errors.Is(err, os.ErrDeadlineExceeded):
 		return errNoReply
 	case redis.IsAuthError(err) && n.queue.failover:
@@ -68,11 +49,11 @@ func (n *Node) addRemedy(err error) error {
 			return fmt.Errorf("%w: grant the key pattern ~{*}:redlock:*, and one that matches your lock names", err)
 		}
 		return fmt.Errorf("%w: grant the key patterns ~%s:* ~{*}:redlock:*", err, ACLPattern(n.registry.Prefix))
-	case n.SlotMode() == SomeSlots && (isCrossSlot(err) || replyContains(err, "MOVED ")):
+	case n.SlotMode() == SomeSlots && (fault == CrossSlot || fault == Moved):
 		return fmt.Errorf("%w: %w", err, ErrShard)
-	case isCrossSlot(err) && n.SlotMode() == AllSlots:
+	case fault == CrossSlot && n.SlotMode() == AllSlots:
 		return fmt.Errorf("%w: give the names of a group a common hash tag, as in {orders}:1", err)
-	case isCrossSlot(err):
+	case fault == CrossSlot:
 		return fmt.Errorf("%w: use WithRestartGuard(false), and give the names of a group a common hash tag", err)
 	}
 	return err

@@ -61,14 +61,14 @@ func (r *ServerRegistry) probeSamples(ctx context.Context, p redis.Pipeliner) ([
 	return p.Exec(ctx)
 }
 
-func isMoved(c redis.Cmder) bool { return redis.HasErrorPrefix(c.Err(), "MOVED") }
+func isMoved(c redis.Cmder) bool { return FaultOf(c.Err()) == Moved }
 
 // detectSlots sets the slot mode of n. crossErr is the result of probeKeys for keys of several locks.
 func (r *ServerRegistry) detectSlots(ctx context.Context, conn *redis.Conn, n *Node, crossErr error) error {
 	if crossErr != nil && !isServerError(crossErr) {
 		return crossErr
 	}
-	if !isCrossSlot(crossErr) {
+	if FaultOf(crossErr) != CrossSlot {
 		n.slotMode.Store(int32(NoSlots))
 		return nil
 	}

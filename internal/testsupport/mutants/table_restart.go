@@ -185,7 +185,7 @@ var restartMutants = []mutant{
 		"\trel.releaseCopies()", "",
 		test(redlock, "TestLongLock_LateReleaseRemovesCopies")},
 	{"long lock: an unacknowledged release leaves copies", quorum + "release.go",
-		"v.Delivery == node.InDoubt && isClosed", "false && isClosed",
+		"v.Delivery == node.InDoubt && await.IsClosed", "false && await.IsClosed",
 		test(redlock, "TestLongLock_UnacknowledgedReleaseRemovesCopies")},
 	{"long lock: a node that stops replying is not retried", quorum + "quarantine.go",
 		"state != nil && res.Votes[i].Restart == nil", "state != nil && false",

@@ -1,0 +1,63 @@
+package redlock
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/redquorum/locks/internal/dispatch"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node/redisnode"
+)
+
+// topicOf returns the topic of a warning that is advice unless a danger can be shown.
+func topicOf(isDanger bool) dispatch.Topic {
+	if isDanger {
+		return dispatch.Danger
+	}
+	return dispatch.Advice
+}
+
+func (c *Client) warnSettings(warnings []env.Warning) {
+	for _, w := range warnings {
+		c.config.logs.Log(topicOf(w.Misspelled), slog.LevelWarn, "redlock: "+w.Problem,
+			slog.String("consequence", w.Consequence), slog.String("advice", w.Advice))
+	}
+}
+
+// warnNoPubSub logs once that a master cannot deliver wake-ups, unless the log already says that it is failing.
+func (c *Client) warnNoPubSub(master int, channel string, err error) {
+	if !c.health.Failing(master) {
+		c.config.logs.WarnOnce(dispatch.Availability,
+			"redlock: a master sends no messages, so waiting for locks takes longer; logged once",
+			slog.String("node", c.Nodes()[master]), slog.String("channel", channel), slog.Any("error", err))
+	}
+}
+
+// warnIfLong warns, once, if a TTL or minimum hold is too long for the restart guard.
+func (c *Client) warnIfLong(ttl, minHold time.Duration) {
+	maxTTL := c.config.maxTTL
+	if max(ttl, minHold) <= maxTTL || !c.config.guardActive() {
+		return
+	}
+	topic, message := dispatch.Advice, "redlock: a lock lasts longer than WithMaxTTL; "
+	switch {
+	case len(c.engine.Nodes()) > 1:
+		message += "it is protected against a loss of data only while another master that has it can be reached"
+	case ttl > maxTTL:
+		topic, message = dispatch.Danger, message+"a restart of the master can give it two holders"
+	default:
+		message += "a restart of the master can end its minimum hold early"
+	}
+	c.config.logs.WarnOnce(topic, message, slog.Duration("lasts", max(ttl, minHold)), slog.Duration("maxTTL", maxTTL))
+}
+
+// warnGuardOff warns, once for each reason, that the restart guard cannot work. That is a danger to a user who has
+// asked for the restart guard, and therefore relies on it.
+func (c *clientConfig) warnGuardOff(reason error, attrs ...slog.Attr) {
+	c.logs.WarnOnce(topicOf(c.guarded != nil), "redlock: the restart guard is off, because "+reason.Error(), attrs...)
+}
+
+// warnUnguarded is warnGuardOff for what a login to n has found.
+func (c *clientConfig) warnUnguarded(n *redisnode.Node, reason error) {
+	c.warnGuardOff(reason, slog.String("node", n.String()))
+}

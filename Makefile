@@ -6,7 +6,7 @@ SHELL := bash
 MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
 
 # Released commits, oldest first, whose API, behavior and stored data this version must stay compatible with.
-RELEASES := 2dd23e6 55f0acc e186da0 c7fa067
+RELEASES := 2dd23e6 55f0acc e186da0 c7fa067 4cd6751
 
 # In the nested modules, only code written since this commit is linted.
 LINT_BASE := 55f0acc

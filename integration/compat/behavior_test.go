@@ -3,97 +3,101 @@
 package compat_test
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
-
-	"github.com/redquorum/locks/testing/masters"
 )
 
-// prelude defines "call KINDS NAME OPERATION...", which performs the operations through the library, on each kind of
-// lock in turn.
-const prelude = `call() {
-	kinds=$1 name=$2
-	shift 2
-	for kind in $kinds; do
-		for operation; do printf '%s %s %s\n' "$operation" "$kind" "$name"; done;
-	done | worker >/dev/null
-}
-`
+// exitUsage is the exit code of a command that lacks a flag or a subcommand.
+const exitUsage = 64
 
-// TestReleases_KeepWorking checks that each script in usages that succeeds with a release also succeeds with the
-// current code, unless the changelog announces the change.
+// TestReleases_KeepWorking runs each script with every release and with the current code, and compares what a caller
+// depends on. Only the upgrade notes can excuse a difference.
 func TestReleases_KeepWorking(t *testing.T) {
-	current := buildVersion(t, currentTree)
-	var releases []version
-	for _, tree := range releaseTrees(t) {
-		releases = append(releases, buildVersion(t, tree))
+	var versions []version // oldest first
+	for _, tree := range append(releaseTrees(t), currentTree) {
+		versions = append(versions, buildVersion(t, tree))
 	}
-	for _, u := range usages {
+	for _, u := range append(usages, manualUsage(t)) {
 		for _, s := range u.setups {
 			t.Run(strings.TrimSpace(fmt.Sprintf("%s/masters=%d %s", u.name, s.masters, s.env)), func(t *testing.T) {
 				t.Parallel()
-				u.test(t, s, current, releases)
+				u.test(t, s, versions)
 			})
 		}
 	}
 }
 
 // test runs the scripts with each version, on masters of its own.
-func (u usage) test(t *testing.T, s setup, current version, releases []version) {
+func (u usage) test(t *testing.T, s setup, versions []version) {
 	t.Helper()
-	var wg sync.WaitGroup
-	begin := func(v version) []error {
-		env := v.environment(s, masters.Start(t, s.masters))
-		results := make([]error, len(u.scripts))
-		wg.Go(func() {
-			for i, script := range u.scripts {
-				results[i] = script.run(t.Context(), env)
-			}
+	outcomes := make([][]outcome, len(u.scripts)) // by script and version
+	for i := range outcomes {
+		outcomes[i] = make([]outcome, len(versions))
+	}
+	var runs sync.WaitGroup
+	for v, version := range versions {
+		runs.Go(func() {
+			t.Run(version.name, func(t *testing.T) {
+				d := newSite(t, s)
+				for i, script := range u.scripts {
+					outcomes[i][v] = d.run(version, script)
+				}
+			})
 		})
-		return results
 	}
-	now, before := begin(current), make([][]error, len(releases))
-	for r, release := range releases {
-		before[r] = begin(release)
+	if runs.Wait(); t.Failed() {
+		return
 	}
-	wg.Wait()
-
 	for i, script := range u.scripts {
-		var worked []string
-		for r, release := range releases {
-			if before[r][i] == nil {
-				worked = append(worked, release.name)
-			}
-		}
-		script.check(t, worked, now[i])
+		script.check(t, outcomes[i])
 	}
 }
 
-// check judges err, the result of s with the current code. worked lists the releases that ran s successfully, oldest
-// first.
-func (s script) check(t *testing.T, worked []string, err error) {
+// check judges the last outcome, which is that of the current code, and compares it with those of the releases.
+func (s script) check(t *testing.T, outcomes []outcome) {
 	t.Helper()
-	switch {
-	case err == nil && s.changelog != "":
-		t.Errorf("%s\nworks, so remove its changelog entry from the table", s.text)
-	case err == nil:
-		t.Logf("%s %s", worked, s.text)
-	case len(worked) == 0:
-		t.Errorf("%s\nworks with no version, so it checks nothing: %v", s.text, err)
-	case s.changelog == "":
-		t.Errorf("%s\nworked with %s, but fails with the current code: %v", s.text, strings.Join(worked, ", "), err)
-	default:
-		if last := worked[len(worked)-1]; !strings.Contains(upgradeNotes(t, last), s.changelog) {
-			t.Errorf("%s\nworked with %s, but its upgrade notes do not say %q", s.text, last, s.changelog)
+	releases, now := outcomes[:len(outcomes)-1], outcomes[len(outcomes)-1]
+	if now.code != s.code || !regexp.MustCompile(s.prints).MatchString(now.stdout) {
+		t.Errorf("%s\nwant exit code %d and output like %q, got %v", s.text, s.code, s.prints, now)
+		return
+	}
+	changed := false
+	for _, before := range slices.Backward(releases) {
+		change := now.changeFrom(before)
+		changed = changed || change != ""
+		if change != "" && (s.announced == "" || !strings.Contains(upgradeNotes(t, before.version), s.announced)) {
+			t.Errorf("%s\n%s, which the upgrade notes do not announce.\nBefore: %v\nNow: %v", s.text, change, before, now)
+			return
 		}
 	}
+	if s.announced != "" && !changed {
+		t.Errorf("%s\nbehaves as in every release, so it needs no announcement", s.text)
+	}
+}
+
+// changeFrom describes how o can break a caller that relies on the earlier outcome, or returns "".
+func (o outcome) changeFrom(before outcome) string {
+	switch {
+	case before.code == exitUsage, before.code != 0 && o.code == 0: // it did not work then
+		return ""
+	case o.code != before.code:
+		return "has another exit code"
+	case (o.stdout == "") != (before.stdout == ""):
+		return "differs in whether it writes to stdout"
+	case o.stderr != "" && before.stderr == "":
+		return "writes to stderr"
+	}
+	keys := jsonKeys(o.stdout)
+	if lost := slices.DeleteFunc(jsonKeys(before.stdout), func(k string) bool { return slices.Contains(keys, k) }); len(lost) > 0 {
+		return fmt.Sprintf("lacks the JSON keys %q", lost)
+	}
+	return ""
 }
 
 // upgradeNotes returns the sections of the changelog that apply to the users of a release, with white space collapsed.
@@ -109,40 +113,28 @@ func upgradeNotes(t *testing.T, release string) string {
 	return strings.Join(strings.Fields(later+own), " ")
 }
 
-// run runs s in a shell. The error includes the output.
-func (s script) run(ctx context.Context, env []string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", prelude+s.text)
-	cmd.Env, cmd.WaitDelay = env, 10*time.Second
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
+func TestOutcome_ChangeFrom(t *testing.T) {
+	const document = `[{"name": "a", "holders": [{"id": "1"}]}]`
+	for _, tt := range []struct {
+		before, now outcome
+		want        string
+	}{
+		{outcome{stdout: "old words"}, outcome{stdout: "new words"}, ""},
+		{outcome{stderr: "warning"}, outcome{}, ""},
+		{outcome{code: 1, stdout: "warning"}, outcome{}, ""},
+		{outcome{code: exitUsage, stderr: "unknown flag"}, outcome{code: 75}, ""},
+		{outcome{stdout: `[{"name": "a"}]`}, outcome{stdout: document}, ""},
+
+		{outcome{}, outcome{code: 1}, "has another exit code"},
+		{outcome{code: 75}, outcome{code: 69}, "has another exit code"},
+		{outcome{}, outcome{stdout: "note"}, "differs in whether it writes to stdout"},
+		{outcome{stdout: "table"}, outcome{}, "differs in whether it writes to stdout"},
+		{outcome{}, outcome{stderr: "warning"}, "writes to stderr"},
+		{outcome{stdout: document}, outcome{stdout: `[{"name": "a", "holders": [{"ID": "1"}]}]`}, `lacks the JSON keys [".holders.id"]`},
+		{outcome{stdout: `[{"name": "a"}]`}, outcome{stdout: "garbage"}, `lacks the JSON keys [".name"]`},
+	} {
+		if got := tt.now.changeFrom(tt.before); got != tt.want {
+			t.Errorf("%v after %v: %q, want %q", tt.now, tt.before, got, tt.want)
+		}
 	}
-	return nil
-}
-
-// version is the command and the worker of one source tree.
-type version struct {
-	name string
-	bin  string // the directory of both programs
-}
-
-func buildVersion(t *testing.T, tree string) version {
-	t.Helper()
-	buildWorker(t, tree)
-	return version{name: filepath.Base(tree), bin: filepath.Dir(build(t, tree, "redlock", "./cmd/redlock"))}
-}
-
-// environment returns the variables for scripts that use v on the given masters.
-func (v version) environment(s setup, urls []string) []string {
-	env := append(strings.Fields(s.env),
-		"PATH="+v.bin+string(os.PathListSeparator)+os.Getenv("PATH"),
-		"REDLOCK_NODES="+strings.Join(urls, ","),
-		"REDLOCK_NODE_TIMEOUT=3s", // tolerates a busy machine
-	)
-	for i, url := range urls {
-		host, _, _ := strings.Cut(strings.TrimPrefix(url, "redis://"), "/")
-		env = append(env, fmt.Sprintf("%c=%s", 'A'+i, host))
-	}
-	return env
 }

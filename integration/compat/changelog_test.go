@@ -25,11 +25,13 @@ func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 		t.Fatalf("REDLOCK_RELEASES does not include %s", release)
 	}
 	old, current := buildVersion(t, trees[i]), buildVersion(t, currentTree)
-	servers := redistest.Start(t, 3)
-	urls := redistest.URLs(servers)
+	d := newSite(t, setup{masters: 3})
+	urls := redistest.URLs(d.masters)
 	run := func(v version, text string) {
 		t.Helper()
-		must(t, script{text: text}.run(t.Context(), v.environment(setup{}, urls)))
+		if o := d.shell(v, text); o.code != 0 {
+			t.Fatalf("%s\n%v", text, o)
+		}
 	}
 	commands := regexp.MustCompile("```sh (redis-cli .*?) ```.*?`(redlock doctor .*?)`").
 		FindStringSubmatch(upgradeNotes(t, release))
@@ -38,8 +40,7 @@ func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 	}
 
 	run(old, "redlock run --min-hold 5h job -- true")
-	servers[0].Kill()
-	servers[0].Restart()
+	d.restart()
 	client := locktest.OpenURLs(t, urls)
 	redistest.Eventually(t, "the restarted master is quarantined for hours", func() bool {
 		nodes, err := client.Health(t.Context())

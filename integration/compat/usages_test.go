@@ -2,6 +2,8 @@
 
 package compat_test
 
+import "strings"
+
 // usage is a sequence of scripts that runs once in each of its setups.
 type usage struct {
 	name    string
@@ -11,51 +13,77 @@ type usage struct {
 
 // setup is a number of new masters, and the clients' settings.
 type setup struct {
-	masters int
-	env     string // assignments, separated by spaces
+	masters    int
+	env        string // assignments, separated by spaces
+	serverArgs []string
 }
 
-// script is shell code that succeeds by exiting with 0. It uses the command as redlock, and the library through the
-// function in prelude. $A, $B and $C are the masters as host:port.
+// script is shell code. It uses the command as redlock, and the library through the function in prelude. $A, $B and $C
+// are the masters as host:port.
 type script struct {
 	text      string
-	changelog string // if the script fails on purpose: words from the entry that announces it
+	after     func(*site) // if set, what happens to the masters first
+	code      int         // the exit code with the current code
+	prints    string      // a pattern for its stdout
+	announced string      // if it differs from a release on purpose: words from the upgrade notes
 }
 
 var (
-	one   = []setup{{masters: 1}}
-	three = []setup{{masters: 3}}
+	durable = []string{"--appendonly", "yes"} // without which doctor may warn
+	one     = []setup{{1, "", durable}}
+	three   = []setup{{3, "", durable}}
 
 	// With the guard on, fewer than three new masters are quarantined for the maximum TTL, so that is short.
-	allSetups = []setup{
-		{1, ""},
-		{1, "REDLOCK_MAX_TTL=30s"},
-		{1, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s"},
-		{2, ""},
-		{2, "REDLOCK_MAX_TTL=30s"},
-		{2, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s"},
-		{3, ""},
-		{3, "REDLOCK_MAX_TTL=30s REDLOCK_TTL=20s REDLOCK_KEY_PREFIX=app:locks REDLOCK_LABEL=web-1"},
-		{3, "REDLOCK_RESTART_GUARD=off"},
-		{3, "REDLOCK_RESTART_GUARD=off REDLOCK_MAX_TTL=30s"},
+	oddSetups = []setup{
+		{1, "", durable},
+		{1, "REDLOCK_MAX_TTL=30s", durable},
+		{1, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s", durable},
+		{3, "", durable},
+		{3, "REDLOCK_MAX_TTL=30s REDLOCK_TTL=20s REDLOCK_KEY_PREFIX=app:locks REDLOCK_LABEL=web-1", durable},
+		{3, "REDLOCK_RESTART_GUARD=off", durable},
+		{3, "REDLOCK_RESTART_GUARD=off REDLOCK_MAX_TTL=30s", durable},
 	}
+	evenSetups = []setup{
+		{2, "", durable},
+		{2, "REDLOCK_MAX_TTL=30s", durable},
+		{2, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s", durable},
+	}
+
+	// The manual's ACL line, and a user who may not write.
+	users = strings.Fields(`--appendonly yes --user monitor on >secret ~* &* +@all -@write ` +
+		`--user locker on >secret ~lock:* ~{*}:redlock:* resetchannels &lock:redlock:calls:* +eval +evalsha +info +ping ` +
+		`+select +publish +subscribe +unsubscribe +time +get +mget +set +del +exists +pexpire +pttl +hget +hmget +hset ` +
+		`+hdel +zadd +zcard +zcount +zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore`)
 )
 
-var usages = []usage{
-	{"locks", allSetups, []script{
+const (
+	asLocker  = `export REDLOCK_NODES=redis://locker:secret@$A,redis://locker:secret@$B,redis://locker:secret@$C; `
+	asMonitor = `export REDLOCK_NODES=redis://monitor:secret@$A,redis://monitor:secret@$B,redis://monitor:secret@$C; `
+	guarded   = `export REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s; `
+)
+
+// everyday returns the scripts that work in every setup. doctor is the last.
+func everyday(doctor script) []script {
+	return []script{
 		{text: `call 'mutex fair group semaphore reader writer' job acquire extend verify holders release do`},
 		{text: `call mutex job health`},
-		{text: `redlock run job -- sh -c 'test "$REDLOCK_TOKEN" -gt 0'`},
-		{text: `redlock status job`},
-		{text: `redlock list`},
-		{text: `redlock doctor; test $? -le 1`}, // 1: warnings
-	}},
+		{text: `redlock run job -- sh -c 'test "$REDLOCK_TOKEN" -gt 0' 2>/dev/null`}, // may give advice
+		{text: `redlock status job`, prints: `^LOCK .*\njob +mutex +free `},
+		{text: `redlock status`, prints: `^MASTER .*\n\S+ +yes +master `},
+		{text: `redlock list`, prints: `^LOCK .*\n$`},
+		doctor,
+	}
+}
+
+var usages = []usage{
+	{"locks", oddSetups, everyday(script{text: `redlock doctor`, prints: "No problems found"})},
+	{"locks", evenSetups, everyday(script{text: `redlock doctor`, code: 1, prints: "there are 2 masters"})},
 	{"flags", three, []script{
-		{text: `redlock run job -- sh -c 'exit 3'; test $? = 3`},
-		{text: `redlock run job -- no-such-command; test $? = 127`},
-		{text: `redlock run --max-hold 200ms job -- sleep 60; test $? = 124`},
+		{text: `redlock run job -- echo done`, prints: `^done\n$`},
+		{text: `redlock run job -- sh -c 'exit 3'`, code: 3},
+		{text: `redlock run job -- no-such-command`, code: 127},
+		{text: `redlock run --max-hold 200ms job -- sleep 60`, code: 124},
 		{text: `redlock run --ttl 30s --wait 1m --max-hold 1h --kill-after 1s job -- true`},
-		{text: `redlock run --ttl 5m --max-ttl 5m job -- true`},
 		{text: `redlock run --max-hold 1d job -- true`},
 		{text: `redlock run job --fair --label 'web 1' -- true`},
 		{text: `redlock run --fair=true --quiet=false job -- true`},
@@ -63,14 +91,28 @@ var usages = []usage{
 		{text: `redlock run --permits 2 job -- true`},
 		{text: `redlock run --shared job -- true && redlock run --writer job -- true`},
 		{text: `redlock run --min-hold 1m --release-on-failure retried -- false; redlock run --wait 0 retried -- true`},
-		{text: `redlock run --min-hold 1h daily -- true && { redlock run --wait 0 daily -- true; test $? = 75; }`},
+		{text: `redlock run --min-hold 1h daily -- true 2>/dev/null && redlock run --wait 0 daily -- true`, code: 75},
 		{text: `redlock run --wait 0 -q -E 0 daily -- false`},
-		{text: `redlock status --json daily | grep daily`},
-		{text: `redlock list --json 'da*' | grep daily`},
-		{text: `redlock release --yes daily && redlock run --wait 30s daily -- true`},
-		{text: `redlock doctor --wait 30s`},
-		{text: `redlock version && redlock --help && redlock completion bash`},
-		{text: `redlock run --fair true job -- true`, changelog: "`redlock run --fair true job`"},
+		{text: `redlock run --wait 10ms -q -E 0 daily -- false`},
+		{text: `redlock status --json daily`, prints: `"name": "daily"`},
+		{text: `redlock status --json`, prints: `"role": "master"`},
+		{text: `redlock list --json 'da*'`, prints: `"name": "daily"`},
+		{text: `redlock release --yes daily && redlock run --wait 30s daily -- true`, prints: "The lock is released"},
+		{text: `redlock doctor --wait 30s`, prints: "^All 3 masters vote"},
+		{text: `redlock version && redlock --help && redlock completion bash`, prints: "(?s)^redlock .*Usage:.*complete"},
+		{text: `redlock run --fair true job -- true`, code: 64, announced: "`redlock run --fair true job`"},
+	}},
+	{"advice", three, []script{
+		{text: `redlock run --min-hold 1h weekly -- true`, announced: "prints advice"},
+		{text: `redlock run -q --ttl 5m job -- true`},
+		{text: `redlock run -q --max-hold 1h 30m env -- true`},
+		{text: `REDLOCK_NODES=$REDLOCK_NODES, redlock run -q job -- true`},
+		{text: `REDLOCK_NODES=$REDLOCK_NODES, redlock status job`},
+		{text: `REDLOCK_RETRY_COUNT=3 redlock run job -- true`},
+		{text: `REDLOCK_RETRY_COUNT=3 redlock doctor`, prints: "No problems found"},
+		{text: `REDLOCK_MAXTTL=1h redlock run -q job -- true`, announced: "misspelled"},
+		{text: `redlock run -q --max-ttl 5m job -- true`},
+		{text: `redlock doctor`, prints: "No problems found"}, // although the clients differ in --max-ttl
 	}},
 	{"addresses", three, []script{
 		{text: `redlock run --node $A --node $B --node $C job -- true`},
@@ -78,16 +120,40 @@ var usages = []usage{
 		{text: `REDLOCK_NODES="$A $B $C" redlock run job -- true`},
 		{text: `export REDLOCK_NODES="$A, $B, $C"; call mutex job do`},
 		{text: `export REDLOCK_NODES="valkey://$A,valkey://$B,valkey://$C"; call mutex job do`},
-		{text: `redlock run --node "redis://$A?dial_timeout=5s&client_name=cron" other -- true`},
-		{text: `REDLOCK_NODES="redis://$A,$B,$C/3" redlock run job -- true`, changelog: "`redis://a:1,b:2/3`"},
+		{text: `redlock run --node "redis://$A/5?dial_timeout=5s&client_name=cron" other -- true`},
+		{text: `REDLOCK_NODES="redis://$A,$B,$C/3" redlock run job -- true`, code: 64, announced: "`redis://a:1,b:2/3`"},
+	}},
+	{"users", []setup{{3, "", users}}, []script{
+		{text: asLocker + `call 'mutex fair group semaphore reader writer' job acquire extend release health`},
+		{text: asLocker + `redlock run job -- true`},
+		{text: asLocker + `redlock doctor`, prints: "No problems found"},
+		{text: asMonitor + `redlock status`, prints: `(\S+ +yes .*\n){3}`},
+		{text: asMonitor + `redlock doctor --wait 30s`, prints: "^All 3 masters vote"},
+	}},
+	{"restart", three, []script{
+		{text: `call mutex job do`},
+		{text: `redlock run -q job -- true`, after: (*site).restart},
+		{text: `redlock status`, prints: `(\S+ +yes .*\n){2}`},
+		{text: `redlock list`, prints: `^LOCK .*\n$`},
+	}},
+	{"restart", one, []script{
+		{text: guarded + `call mutex job do`},
+		{text: guarded + `redlock doctor --wait 30s`, after: (*site).restart, prints: "vote"},
+		{text: guarded + `redlock status`, prints: ` yes `},
+	}},
+	{"failover", one, []script{
+		{text: guarded + `redlock doctor --wait 30s`, prints: "vote"}, // a trial of the restart guard
+		{text: `redlock run --wait 0 -q job -- true`, after: (*site).failOver},
+		{text: `redlock status`, prints: ` yes `},
+		{text: `redlock doctor`, prints: "No problems found"},
+		{text: `redlock doctor --wait 5s`, prints: "vote"},
 	}},
 	{"prefixes", one, []script{
 		{text: `redlock run --key-prefix '' job -- true`},
 		{text: `redlock run --key-prefix '{app}:locks' job -- true`},
-		{text: `redlock run --key-prefix '$Default' job -- true`},
+		{text: `redlock run -q --key-prefix '$Default' job -- true`},
 		{text: `export REDLOCK_KEY_PREFIX='my app/锁'; call mutex job do && redlock run job -- true`},
-		{text: `REDLOCK_UNKNOWN=1 redlock run job -- true`},
-		{text: `export REDLOCK_KEY_PREFIX='a # b'; call mutex job do`, changelog: "`REDLOCK_KEY_PREFIX` with a comment"},
+		{text: `export REDLOCK_KEY_PREFIX='a # b'; call mutex job do`, code: 1, announced: "`REDLOCK_KEY_PREFIX` with a comment"},
 	}},
 	{"names", one, []script{
 		withName(`orders:42`),
@@ -106,7 +172,7 @@ var usages = []usage{
 		withName(`30m`),
 		withName(`replica:7001`),
 		{text: `call mutex "$(printf 'a\tb')" do`},
-		{text: `redlock run "$(printf 'job\r')" -- true`, changelog: "control character"},
+		{text: `redlock run "$(printf 'job\r')" -- true`, code: 64, announced: "control character"},
 		{text: `redlock status 'Doe, Jane'`},
 	}},
 }
@@ -114,5 +180,5 @@ var usages = []usage{
 // withName returns a script that locks a name through the library and the command. The name contains no single quote.
 func withName(name string) script {
 	return script{text: `export NAME='` + name + `'; call mutex "$NAME" do && ` +
-		`redlock run "$NAME" -- sh -c 'test "$REDLOCK_NAME" = "$NAME"'`}
+		`redlock run -q "$NAME" -- sh -c 'test "$REDLOCK_NAME" = "$NAME"'`}
 }

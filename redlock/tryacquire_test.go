@@ -331,6 +331,66 @@ func TestTry_WaitsOnceForHungMaster(t *testing.T) {
 	})
 }
 
+// serveOtherNames makes a minority of the masters act like clusters with a dead shard: they never answer for the lock
+// "a", while c keeps getting answers for another name.
+func serveOtherNames(t *testing.T, cl *locktest.Cluster, c *locktest.Client) {
+	for _, link := range c.Links[:len(cl.Minority())] {
+		link.Inject(func(op *node.Op) locktest.Fault {
+			if len(op.Keys) > 0 && op.Keys[0].Lock == "lock:a" {
+				return locktest.Fault{Late: time.Hour}
+			}
+			return locktest.Fault{}
+		})
+	}
+	go func() {
+		for t.Context().Err() == nil {
+			_, _ = c.Mutex("other").Inspect(t.Context())
+			time.Sleep(ms)
+		}
+	}()
+	t.Cleanup(func() { time.Sleep(time.Second) })
+}
+
+// Two callers split the other masters. If every attempt waited for the dead shard, each caller would have its grant
+// back before the other tries again.
+func TestTry_SplitBesideDeadShardHasWinner(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		locktest.RunMainKinds(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			var winners atomic.Int32
+			var tries sync.WaitGroup
+			for i, timeout := range []time.Duration{locktest.NodeTimeout, locktest.NodeTimeout - 12*ms} {
+				c := cl.Client(redlock.WithNodeTimeout(timeout), locktest.Seeded(i))
+				c.Inject(locktest.Latency(2 * ms))
+				c.Links[n-1-i].Inject(locktest.Latency(ms))
+				serveOtherNames(t, cl, c)
+				tries.Go(func() {
+					if _, err := newLock(c.Client).TryAcquire(t.Context()); err == nil {
+						winners.Add(1)
+					}
+				})
+			}
+			if tries.Wait(); winners.Load() != 1 {
+				t.Errorf("%d winners", winners.Load())
+			}
+		})
+	}
+}
+
+// A master that has failed once is awaited again as soon as it answers, since only it can name the holder.
+func TestTry_AwaitsRecoveredMaster(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		for _, n := range cl.Nodes[1:] {
+			locktest.SetLock(t, n, "a", "holder", time.Hour)
+		}
+		c := cl.Client()
+		c.Links[2].Inject(func(*node.Op) locktest.Fault {
+			c.Links[2].Inject(locktest.Latency(20 * ms))
+			return locktest.Disconnect(nil)
+		})
+		locktest.WantTry(t, c.Mutex("a"), redlock.ErrHeld)
+	})
+}
+
 func TestTry_SkipsOnlyOnEvidence(t *testing.T) {
 	const free, hung = "", "hung"
 	for name, tt := range map[string]struct {

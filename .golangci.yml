@@ -69,7 +69,7 @@ linters:
 
   exclusions:
     rules:
-      - path: &tests (_test\.go$|^internal/testsupport/|^integration/internal/)
+      - path: &tests (_test\.go$|^internal/testsupport/|^integration/internal/|/clitest/)
         linters: [forbidigo, funlen, gocognit, gosec, perfsprint, unparam]
       - {path: *tests, linters: [revive], text: file-length-limit}
       - {path: *tests, linters: [errcheck], text: \.Close}

@@ -85,7 +85,7 @@ stress: ## Run the short tests 50 times, with new seeds (STRESSCOUNT, TESTFLAGS)
 soak: ## Make real masters fail: at random for SOAK (60s), 500 times, and in every way. Writes docs/faults.md
 	@export REDLOCK_SOAK=$(SOAK) REDLOCK_SEED=random
 	go test $(RACE) -v -timeout 0 -parallel 1 -run 'RandomFaults_RealMasters' ./redlock
-	go test -count 20 -run 'Watchdog_KillsBeforeExpiry' ./cmd/redlock
+	go test -count 20 -run 'Watchdog_KillsBeforeExpiry' ./cmd/redlock/internal/supervise
 	cd integration
 	REDLOCK_ROUNDS=500 go test -count 1 -v -timeout 0 -parallel 4 -run 'SideBySide/a_master_restarts' ./versus | grep -v '#'
 	REDLOCK_FAULTS=$(CURDIR)/docs/faults.md go test -count 1 -parallel 12 ./faults

@@ -14,7 +14,8 @@ import (
 
 const (
 	module      = "github.com/redquorum/locks"
-	testSupport = `internal/testsupport/`
+	command     = `cmd/redlock/internal/`
+	testSupport = `internal/testsupport/|` + command + `clitest/`
 	testFiles   = `.*_test\.go$`
 	tests       = testFiles + `|testing/masters/|` + testSupport
 )
@@ -29,12 +30,16 @@ var importRules = []struct{ files, except, imports, reason string }{
 	{`fencing/`, testFiles, `/redlock/|/internal/node/`, "guards work with tokens from any source"},
 	{``, testFiles + `|cmd/|tracing/`, `go.opentelemetry.io/`, "telemetry is attached through observers"},
 	{``, testFiles, `/testing/`, "it is for tests"},
-	{``, tests, `/` + testSupport, "it is for tests"},
+	{``, tests, `/(` + testSupport + `)`, "it is for tests"},
 	{``, tests + `|testing/fakelock/|cmd/redlock/internal/demo/`, `/internal/node/memnode/`, "it is for simulation"},
 	{
 		``, tests + `|cmd/|(redlock|internal/env|internal/node/redisnode|fencing/redisguard)/\w+\.go`,
 		`github.com/redis/go-redis/`, "use the node interface",
 	},
+	{command + `\w+/`, testFiles + `|` + command + `(root|clitest)/`, `/` + command + `(run|doctor|inspect|demo|root)/`,
+		"only package root knows the subcommands"},
+	{command + `supervise/`, testFiles, `/` + command + `|github.com/spf13/`, "it knows no flags"},
+	{command + `(cli|doctor|inspect)/`, testFiles, `/` + command + `supervise/|os/exec/`, "only redlock run starts processes"},
 	{``, `cmd/`, `/cmd/`, "commands are not libraries"},
 	{``, `$`, `(math/rand|log|github.com/pkg/errors)/$`, "use math/rand/v2, log/slog or errors"},
 }

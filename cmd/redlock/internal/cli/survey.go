@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/redquorum/locks/internal/bridge"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/roster"
+	"github.com/redquorum/locks/redlock"
+)
+
+// Survey is the health of the masters as the clients that use locks find it.
+type Survey struct {
+	Nodes   []redlock.NodeHealth
+	Servers []*node.Server         // by master: its reply, or nil
+	Err     error                  // of Health
+	Clients func() []*roster.Entry // the cards on the masters, newest first; the first call reads them
+
+	WantsGuard bool // the settings turn the restart guard on
+	mayGuard   bool // they do not turn it off
+	Unused     bool // they turn it on for a single master, on which no client has used it
+}
+
+// Survey probes the masters. It shows quarantines only if they stop somebody: this command, or the clients.
+func (c *Config) Survey(ctx context.Context, client *redlock.Client) *Survey {
+	s := &Survey{WantsGuard: c.WantsRestartGuard(), mayGuard: c.RestartGuard != env.Off}
+	s.Nodes, s.Servers, s.Err = bridge.Redlock.Probe(ctx, client)
+	s.Clients = sync.OnceValue(func() []*roster.Entry { return bridge.Redlock.Roster(ctx, client, s.Nodes) })
+	switch {
+	case !slices.ContainsFunc(s.Nodes, func(h redlock.NodeHealth) bool { return h.Silent > 0 }):
+	case s.WantsGuard:
+		s.Unused = len(s.Nodes) == 1 && s.Servers[0].Stored == ""
+	case !s.ShowsGuard():
+		s.IgnoreQuarantines()
+	}
+	return s
+}
+
+// ShowsGuard reports whether the masters show that a client uses the restart guard. Services often turn it on in their
+// code, where this command cannot see it.
+func (s *Survey) ShowsGuard() bool {
+	if !s.mayGuard {
+		return false
+	}
+	hasRecord := false
+	for i, h := range s.Nodes {
+		// Only a client with the restart guard writes a record. That of an earlier process may be years old.
+		if SupportsGuard(h) && s.Servers[i].Stored.RunID() == h.ID {
+			if h.Silent > 0 {
+				return true
+			}
+			hasRecord = true
+		}
+	}
+	if recent := roster.Recent(s.Clients()); len(recent) > 0 {
+		return slices.ContainsFunc(recent, (*roster.Entry).Guarded)
+	}
+	return hasRecord // from a release without cards
+}
+
+// UnguardedClient returns a recent client without the restart guard, or nil.
+func (s *Survey) UnguardedClient() *roster.Entry {
+	for _, e := range roster.Recent(s.Clients()) {
+		if !e.Guarded() {
+			return e
+		}
+	}
+	return nil
+}
+
+// IsProtected reports whether the restart guard keeps a master that has lost its locks from granting them again.
+func (s *Survey) IsProtected() bool {
+	return (s.WantsGuard || s.ShowsGuard()) && !s.IsSlotted() && s.UnguardedClient() == nil
+}
+
+// SupportsGuard reports whether a master has answered, and the restart guard can detect its restarts.
+func SupportsGuard(h redlock.NodeHealth) bool { return h.ID != "" && !h.Slotted }
+
+// IgnoreQuarantines counts the quarantined masters as voting.
+func (s *Survey) IgnoreQuarantines() {
+	for i := range s.Nodes {
+		s.Nodes[i].Silent = 0
+	}
+}
+
+// Outage returns an error unless a majority votes. That of an inspector's Health ignores quarantines.
+func (s *Survey) Outage() error {
+	if s.Err == nil && !quorum.Majority(s.Nodes, func(h redlock.NodeHealth) bool { return h.Votes() }) {
+		return fmt.Errorf("%w: too few masters vote until a quarantine ends", redlock.ErrNoQuorum)
+	}
+	return s.Err
+}
+
+// IsSlotted reports whether a master checks hash slots, which turns the restart guard off for all of them.
+func (s *Survey) IsSlotted() bool {
+	return slices.ContainsFunc(s.Nodes, func(h redlock.NodeHealth) bool { return h.Slotted })
+}

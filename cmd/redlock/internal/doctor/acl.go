@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"strings"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/internal/node/redisnode"
+)
+
+// minimalACL grants the permissions listed in docs/operations.md. A test checks that they suffice. On Redis 6.2, a new
+// user has all channels, and a channel pattern is an error without resetchannels.
+const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* resetchannels &lock:redlock:calls:* " +
+	"+eval +evalsha +info +ping +select +publish +subscribe +unsubscribe +time +get +mget +set +del +exists " +
+	"+pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
+	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
+
+// aclPlaceholder stands for the result of aclAdvice in a finding, which does not know the key prefix.
+const aclPlaceholder = "<ACL advice>"
+
+// aclForPrefix returns minimalACL adapted to a key prefix. Without a prefix, only the user knows which keys are locks.
+func aclForPrefix(prefix string) string {
+	keys, channels := "~NAMES ~"+probePrefix+"*", "&"
+	if prefix != "" {
+		pattern := redisnode.ACLPattern(prefix)
+		keys, channels = "~"+pattern+":*", "&"+pattern+":"
+	}
+	return strings.NewReplacer("~lock:*", keys, "&lock:", channels).Replace(minimalACL)
+}
+
+// aclAdvice tells the user how to grant the permissions for a key prefix.
+func aclAdvice(prefix string) string {
+	advice := "Grant them with: " + cli.Escape(aclForPrefix(prefix))
+	if prefix == "" {
+		advice += "\n  Replace NAMES with a pattern that matches your lock names and no other keys."
+	}
+	return advice + "\n  Then run CONFIG REWRITE, or ACL SAVE if the server has an aclfile, or a restart loses the user."
+}

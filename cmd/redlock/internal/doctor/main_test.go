@@ -1,0 +1,11 @@
+//go:build unix
+
+package doctor_test
+
+import (
+	"testing"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m) }

@@ -1,0 +1,133 @@
+//go:build unix
+
+package doctor_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+	"github.com/redquorum/locks/cmd/redlock/internal/doctor"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// expectClean checks that doctor prints a note and finds no problem, other than the latency of a busy machine.
+func expectClean(t *testing.T, sh *clitest.Shell, note string, flags ...string) {
+	t.Helper()
+	code, output, _ := sh.Run(append([]string{"doctor", "--node-timeout", "3s"}, flags...)...)
+	slow := strings.Count(output, "takes 100ms or more")
+	if code != slow || strings.Count(output, "warning: ") != slow || !strings.Contains(output, "note: "+note) {
+		t.Errorf("doctor %q: exit code %d, want 0 and %q:\n%s", flags, code, note, output)
+	}
+}
+
+// These are the set-ups of the README, on servers that were just started.
+func TestDoctor_AcceptsNewGuardedMasters(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	urls := redistest.URLs(redistest.Start(t, 3))
+	sh.Setenv(env.Nodes, strings.Join(urls, ","))
+	expectClean(t, sh, "no append-only file")
+	sh.Expect(doctor.ExitWarnings, "warning: .* writes no append-only file", "doctor", "--restart-guard", "off")
+	sh.Setenv(env.Nodes, urls[0])
+	expectClean(t, sh, "no client has used the restart guard", "--restart-guard", "on", "--max-ttl", "1h")
+	sh.Expect(doctor.ExitWarnings, "warning: .* writes no append-only file", "doctor")
+}
+
+func TestDoctor_KnowsGuardFromMaster(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	server := redistest.Start(t, 1)[0]
+	sh.Setenv(env.Nodes, server.Addr)
+	record := func() string { return server.DB.Get(t.Context(), node.RecordKey("lock")).Val() }
+	sh.Expect(0, "The master votes.\nnote: .* restart guard", "doctor", "--wait", "30s")
+	if record() != "" {
+		t.Errorf("doctor has guessed the record %q", record())
+	}
+
+	redistest.Eventually(t, "a guarded client starts the quarantine", func() bool {
+		sh.Run("doctor", "--wait", "200ms", "--restart-guard", "on", "--max-ttl", "1h")
+		return record() != ""
+	})
+	sh.Expect(doctor.ExitFailures, `: in (1h|59m)`, "doctor", "--wait", "1s")
+	sh.Expect(doctor.ExitFailures, "(?s)does not vote yet.*too few masters vote", "doctor")
+	sh.Expect(cli.ExitNoQuorum, ` in (1h|59m)`, "status")
+	sh.Expect(doctor.ExitFailures, "too few masters vote", "doctor", "--restart-guard", "on")
+	sh.Expect(0, "^The master votes.\n$", "doctor", "--wait", "30s", "--restart-guard", "off")
+
+	server.DB.Set(t.Context(), node.RecordKey("lock"), node.Record(record()).RunID(), 0) // the quarantine ends
+	sh.Expect(0, "The master votes", "doctor", "--wait", "30s")
+	expectClean(t, sh, "other clients use the restart guard")
+}
+
+// The record of a trial outlives a failover, but no client is left to start or end a quarantine.
+func TestStatus_BelievesCardsAfterFailover(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	server := redistest.Start(t, 1, "--appendonly", "yes")[0]
+	sh.Setenv(env.Nodes, server.Addr)
+	failOver := func() { server.DB.Set(t.Context(), node.RecordKey("lock"), strings.Repeat("f", 40), 0) }
+	sh.Expect(0, "", "run", "--restart-guard", "on", "--max-ttl", "1s", "--wait", "0", "job", "--", "true")
+	failOver()
+	sh.Setenv("REDLOCK_MAX_TTL", "1h")
+	sh.Expect(cli.ExitNoQuorum, ` in (1h|59m)`, "status") // the only client has the restart guard
+
+	clitest.AgeCards(t, server, time.Hour)
+	sh.Expect(0, "^$", "run", "--wait", "0", "job", "--", "true")
+	sh.Expect(0, ` yes master `, "status")
+	sh.Expect(0, "The master votes", "doctor", "--wait", "30s")
+	expectClean(t, sh, "the restart guard is off")
+}
+
+func TestDoctor_BelievesUnguardedClients(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	sh.Setenv(env.Nodes, redistest.Start(t, 1)[0].Addr)
+	sh.Expect(0, "^$", "run", "--label", "web-1", "job", "--", "true")
+	output := sh.Expect(doctor.ExitWarnings, `(?s)warning: .* writes no append-only file.*client "web-1" does not use it`,
+		"doctor", "--restart-guard", "on")
+	if strings.Contains(output, "makes that safe") {
+		t.Error(output)
+	}
+}
+
+func TestDoctor_NotesWhatIsNoDanger(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	sh.Setenv(env.Nodes, strings.Join(redistest.URLs(redistest.Start(t, 3)), ","))
+	sh.Setenv("REDLOCK_RETRY_COUNT", "3")
+	sh.Expect(0, "^$", "run", "job", "--", "true")
+	expectClean(t, sh, `the variable "REDLOCK_RETRY_COUNT" is unknown`)
+	sh.Expect(0, "^$", "run", "--max-ttl", "30s", "job", "--", "true")
+	expectClean(t, sh, "the clients disagree on WithMaxTTL")
+	sh.Setenv("REDLOCK_MAXTTL", "1h")
+	sh.Expect(doctor.ExitWarnings, "warning: .*REDLOCK_MAXTTL", "doctor")
+}
+
+// That a user may not write says nothing about the masters. That a master refuses everybody's writes does.
+func TestStatus_AcceptsReadOnlyUser(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	servers, _ := sh.StartMasters()
+	for _, s := range servers {
+		s.ACL(t, "monitor on >p allkeys allchannels +@all -@write")
+		s.ACL(t, "prober on >p allkeys +eval +evalsha +info +ping +time +get")
+	}
+	sh.Setenv("REDLOCK_PASSWORD", "p")
+	for _, user := range []string{"monitor", "prober"} {
+		sh.Setenv("REDLOCK_USER", user)
+		sh.Expect(0, `(\S+ yes master .*\n){3}`, "status")
+		sh.Expect(0, "^All 3 masters vote.\n$", "doctor", "--wait", "30s")
+		sh.Expect(doctor.ExitFailures, "does not give this user all rights", "doctor")
+	}
+	sh.Setenv("REDLOCK_USER", "")
+	sh.Setenv("REDLOCK_PASSWORD", "")
+	for _, s := range servers {
+		s.DB.ConfigSet(t.Context(), "maxmemory", "1")
+	}
+	sh.Expect(cli.ExitNoQuorum, "OOM", "status")
+}

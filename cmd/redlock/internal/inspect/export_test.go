@@ -1,0 +1,6 @@
+package inspect
+
+type (
+	LockJSON   = lockJSON
+	MasterJSON = masterJSON
+)

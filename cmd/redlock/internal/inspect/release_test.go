@@ -1,0 +1,84 @@
+//go:build unix
+
+package inspect_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+	"github.com/redquorum/locks/cmd/redlock/internal/inspect"
+	"github.com/redquorum/locks/redlock"
+)
+
+func TestRelease_RevokesLease(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	_, client := sh.StartMasters()
+	sh.Expect(cli.ExitFailure, `nobody holds "job"`, "release", "--yes", "job")
+	lease := clitest.MustAcquire(t, client.Mutex("job"))
+	sh.Expect(cli.ExitFailure, `release takes exact names; .* redlock list 'j\*'`, "release", "--yes", "j*")
+	sh.Expect(cli.ExitFailure, `do not include the key prefix`, "release", "--yes", "lock:job")
+	sh.Expect(0, `web-3 holds the mutex "job" on 3 of 3 masters. It has held it for [0-9.µm]+s, and has another .*s\.\nThe lock is released\.`,
+		"release", "--yes", "job")
+	if err := lease.Verify(t.Context()); !errors.Is(err, redlock.ErrLeaseLost) {
+		t.Error(err)
+	}
+
+	first, second := clitest.MustAcquire(t, client.Semaphore("job", 2)), clitest.MustAcquire(t, client.Semaphore("job", 2))
+	sh.Expect(cli.ExitUsage, `choose one of these with --holder: [0-9a-f]{16} \(web-3\), [0-9a-f]{16} \(web-3\)`,
+		"release", "--yes", "job")
+	sh.Expect(cli.ExitUsage, `with --holder`, "release", "--yes", "--holder", "1", "job")
+	status, err := client.Semaphore("job", 2).Inspect(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh.Expect(0, `lock is released`, "release", "--yes", "--holder", status.Holders[0].ID, "job")
+	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); (a == nil) == (b == nil) {
+		t.Errorf("one of two permits should be lost: %v, %v", a, b)
+	}
+
+	first, second = clitest.MustAcquire(t, client.Semaphore("other", 2)), clitest.MustAcquire(t, client.Semaphore("other", 2))
+	sh.Expect(0, `lock is released`, "release", "--yes", "--holder", second.Holder(), "other") // as in REDLOCK_HOLDER
+	if a, b := first.Verify(t.Context()), second.Verify(t.Context()); a != nil || !errors.Is(b, redlock.ErrLeaseLost) {
+		t.Errorf("the second permit should be lost: %v, %v", a, b)
+	}
+}
+
+func TestRelease_AsksForConfirmation(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	servers, client := sh.StartMasters()
+	lease := clitest.MustAcquire(t, client.Mutex("job"))
+	args := []string{"--node-timeout", "3s", "--node", servers[0].Addr, "--node", servers[1].Addr, "--node", servers[2].Addr, "job"}
+	for _, tt := range []struct {
+		answer string
+		code   int
+		held   bool
+	}{{"", cli.ExitFailure, true}, {"n\n", cli.ExitFailure, true}, {"y\n", 0, false}} {
+		var out, err strings.Builder
+		cmd := inspect.ReleaseCommand()
+		cmd.SetArgs(args)
+		cmd.SetIn(strings.NewReader(tt.answer))
+		cmd.SetOut(&out)
+		cmd.SetErr(&err)
+		if code := cli.ExitCode(cmd.Execute()); code != tt.code || !strings.Contains(out.String(), "Release it? [y/N]") {
+			t.Errorf("answer %q: exit code %d, %s", tt.answer, code, out.String())
+		}
+		if held := lease.Verify(t.Context()) == nil; held != tt.held {
+			t.Errorf("answer %q: it is held: %t", tt.answer, held)
+		}
+	}
+}
+
+func TestRelease_ForeignLockWithoutTTL(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	servers, _ := sh.StartMasters()
+	for _, s := range servers {
+		s.DB.Set(t.Context(), "lock:job", "foreign", 0)
+	}
+	sh.Expect(0, `on 3 of 3 masters\. It has no expiry\.\nThe lock is released`, "release", "--yes", "job")
+}

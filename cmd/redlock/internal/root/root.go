@@ -1,0 +1,95 @@
+// Package root assembles the redlock command from its subcommands.
+package root
+
+import (
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/spf13/cobra"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/cmd/redlock/internal/demo"
+	"github.com/redquorum/locks/cmd/redlock/internal/doctor"
+	"github.com/redquorum/locks/cmd/redlock/internal/inspect"
+	"github.com/redquorum/locks/cmd/redlock/internal/run"
+	"github.com/redquorum/locks/cmd/redlock/internal/supervise"
+)
+
+// Main runs the program, and returns its exit code unless a signal ends it.
+func Main() int {
+	if supervise.RunGuardian(os.Args[1:]) {
+		return 0
+	}
+	logging.Disable() // go-redis would log failures that the returned errors already describe
+	err := Execute(os.Args[1:], os.Stdout, os.Stderr)
+	supervise.RaiseSignal(cli.ExitSignalOf(err))
+	return cli.ExitCode(err)
+}
+
+// Execute runs the command line. Any error is both printed to stderr and returned.
+func Execute(args []string, stdout, stderr io.Writer) error {
+	root := newCommand()
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return run.CheckStrayWords(cmd, args) }
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	err := root.Execute()
+	cli.PrintError(stderr, err)
+	return err
+}
+
+func newCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "redlock",
+		Short: "Distributed locks on independent Redis masters",
+		Long: `redlock runs commands under distributed locks, held on a quorum of independent Redis
+masters. It also inspects locks and checks the masters' configuration.`,
+		Example: `  redlock run --node redis://10.0.0.1 --node redis://10.0.0.2 --node redis://10.0.0.3 \
+    nightly-report -- /usr/local/bin/report --all
+
+  source <(redlock completion bash)`,
+		Args:          rejectUnknownCommand,
+		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Version:       version(),
+		SilenceErrors: true, // Execute prints them
+		SilenceUsage:  true,
+
+		SuggestionsMinimumDistance: 2,
+	}
+	root.SetVersionTemplate("redlock {{.Version}}\n")
+	root.SetFlagErrorFunc(flagError)
+	root.AddCommand(run.Command(), inspect.ListCommand(), inspect.StatusCommand(), inspect.ReleaseCommand(), doctor.Command(),
+		demo.Command(), newVersionCommand())
+	return root
+}
+
+// missingUnitPattern matches pflag's error for a duration without a unit.
+var missingUnitPattern = regexp.MustCompile(
+	`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
+
+// flagError converts a flag parsing error to a usage error with a hint.
+func flagError(cmd *cobra.Command, err error) error {
+	if m := missingUnitPattern.FindStringSubmatch(err.Error()); m != nil {
+		return cli.UsageError("%s: %s has no unit; write for example %ss", m[3], m[1], m[2])
+	}
+	hint := ""
+	if cmd.Flags().NArg() > 1 && strings.HasPrefix(err.Error(), "unknown ") { // NAME CMD --flag
+		hint = "if it belongs to the command to run, write -- before the command; "
+	}
+	return cli.UsageError("%v (%ssee %s --help)", err, hint, cmd.CommandPath())
+}
+
+// rejectUnknownCommand returns a usage error for an unknown subcommand, suggesting similar names.
+func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := "see redlock --help"
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		hint = "did you mean " + strings.Join(near, " or ") + "?"
+	}
+	return cli.UsageError("unknown command %q (%s)", args[0], hint)
+}

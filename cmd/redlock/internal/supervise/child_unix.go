@@ -1,0 +1,164 @@
+//go:build unix
+
+package supervise
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// killTimeout bounds the wait for leftover processes to exit after SIGKILL.
+const killTimeout = time.Second
+
+// process is the command's process group, led by pid.
+type process struct {
+	pid           int
+	wantsTerminal atomic.Bool // stopped by job control
+	hasTerminal   bool        // moved to the foreground
+
+	descendants descendants
+	guardian    guardian
+}
+
+func (p *process) start(cmd *exec.Cmd) error {
+	p.descendants.track()
+	cmd.SysProcAttr = sysProcAttr()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p.pid = cmd.Process.Pid
+	p.guardian.tell(p.pid)
+	return cmd.Process.Release() // reap uses wait4, because Wait does not report stops
+}
+
+// reap blocks until the command exits. It reaps every child meanwhile, so that adopted orphans do not remain zombies.
+func (p *process) reap() exitStatus {
+	for {
+		var status unix.WaitStatus
+		id, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
+		switch {
+		case errors.Is(err, unix.EINTR):
+		case err != nil: // only if the command was reaped elsewhere
+			return exitStatus{code: 1}
+		case id != p.pid: // an orphan
+		case status.Stopped():
+			sig := status.StopSignal()
+			p.wantsTerminal.Store(sig == unix.SIGTTIN || sig == unix.SIGTTOU || sig == unix.SIGTSTP)
+		case status.Signaled():
+			return exitStatus{ExitSignal + int(status.Signal()), status.Signal()}
+		default:
+			return exitStatus{code: status.ExitStatus()}
+		}
+	}
+}
+
+// signal sends sig to the command's process group, or one of userSignals to the command alone.
+func (p *process) signal(sig os.Signal) {
+	if slices.Contains(userSignals, sig) {
+		sendSignal(p.pid, sig)
+	} else {
+		sendSignal(-p.pid, sig)
+	}
+}
+
+// signalOtherGroups sends sig to the descendants that have left the command's process group.
+func (p *process) signalOtherGroups(sig os.Signal) {
+	for group := range p.descendants.groups() {
+		if group != p.pid {
+			sendSignal(-group, sig)
+		}
+	}
+}
+
+// sendSignal sends sig to a target of kill(2). A stopped process must continue to handle it.
+func sendSignal(target int, sig os.Signal) {
+	if number, ok := sig.(syscall.Signal); ok {
+		_ = unix.Kill(target, number) // fails if the target is gone or belongs to another user
+		_ = unix.Kill(target, unix.SIGCONT)
+	}
+}
+
+func (p *process) kill() {
+	p.signal(unix.SIGKILL)
+	p.signalOtherGroups(unix.SIGKILL)
+}
+
+// hasLeftovers reports whether any descendant that can be signaled remains. Call it only after reap has returned.
+func (p *process) hasLeftovers() bool {
+	for { // zombies count as members of their group
+		if id, _ := unix.Wait4(-1, nil, unix.WNOHANG, nil); id <= 0 {
+			break
+		}
+	}
+	if unix.Kill(-p.pid, 0) == nil {
+		return true
+	}
+	for group := range p.descendants.groups() {
+		if unix.Kill(-group, 0) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// cleanUp kills leftover processes, waits for them to exit, and reclaims the terminal. It reports whether there were
+// any. Call it only after reap has returned.
+func (p *process) cleanUp() (hadLeftovers bool) {
+	limit := time.After(killTimeout)
+	ticker := time.NewTicker(time.Millisecond)
+	defer ticker.Stop()
+	for p.hasLeftovers() {
+		hadLeftovers = true
+		p.kill()
+		select {
+		case <-ticker.C:
+			continue
+		case <-limit:
+		}
+		break
+	}
+	p.guardian.stop()
+	if p.hasTerminal {
+		// This process is now in the background, where using the terminal could stop it with SIGTTOU.
+		signal.Ignore(unix.SIGTTOU)
+		transferTerminal(unix.Getpgrp(), p.pid)
+	}
+	return hadLeftovers
+}
+
+// foregroundIfStopped gives the command the terminal and resumes it if it was stopped by terminal access or Ctrl-Z. The
+// transfer is on demand because redlock may share the terminal with other commands in a pipeline.
+func (p *process) foregroundIfStopped() {
+	if p.wantsTerminal.Load() && transferTerminal(p.pid, unix.Getpgrp()) {
+		p.wantsTerminal.Store(false)
+		p.hasTerminal = true
+		_ = unix.Kill(-p.pid, unix.SIGCONT)
+	}
+}
+
+// transferTerminal changes the foreground process group, provided that it is currently from. It reports whether the
+// target group is in the foreground afterward.
+func transferTerminal(to, from int) bool {
+	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false // there is no terminal
+	}
+	defer func() { _ = unix.Close(fd) }()
+	switch group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP); {
+	case err != nil:
+		return false
+	case group == to:
+		return true
+	case group != from: // redlock is in the background itself
+		return false
+	}
+	return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, to) == nil
+}

@@ -1,0 +1,99 @@
+package supervise
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// descendants finds the processes that the command has started, in any process group of this session.
+type descendants struct {
+	inherited map[int]bool // groups that predate the command, left by a shell that has exec'ed redlock
+}
+
+// track must be called before the command starts. It makes this process adopt orphans, so they remain its descendants.
+func (d *descendants) track() {
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // on failure, orphans in other groups are missed
+	if d.inherited == nil {
+		d.inherited = d.groups()
+		d.inherited[unix.Getpgrp()] = true
+	}
+}
+
+// groups returns the set of process groups that contain a descendant.
+func (d *descendants) groups() map[int]bool {
+	session, _ := unix.Getsid(0) // cannot fail for the caller
+	self := os.Getpid()
+	return groupsBelow(session, d.inherited, func(p procStat) bool { return p.parent == self })
+}
+
+// abandonedGroups returns the process groups that a dead redlock has left in its session. Their link to redlock is
+// gone, so a process counts if it or an ancestor is in commandGroup or has the caller's OuterVariable.
+func abandonedGroups(session, redlockGroup, commandGroup int) map[int]bool {
+	outer := os.Getenv(OuterVariable) // a nested redlock only appends to it
+	return groupsBelow(session, map[int]bool{redlockGroup: true}, func(p procStat) bool {
+		environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid)) // fails for other users' processes
+		return p.group == commandGroup || outer != "" && bytes.Contains(environ, []byte(OuterVariable+"="+outer))
+	})
+}
+
+// groupsBelow returns the process groups of the roots in a session and of their descendants, except the spared ones.
+func groupsBelow(session int, spared map[int]bool, isRoot func(procStat) bool) map[int]bool {
+	var queue []procStat
+	byParent := make(map[int][]procStat)
+	for _, p := range sessionProcesses(session) {
+		switch {
+		case p.group <= 1 || spared[p.group]: // kill(2) gives 0 and -1 special meanings
+		case isRoot(p):
+			queue = append(queue, p)
+		default:
+			byParent[p.parent] = append(byParent[p.parent], p)
+		}
+	}
+	groups := make(map[int]bool)
+	for ; len(queue) > 0; queue = queue[1:] {
+		groups[queue[0].group] = true
+		queue = append(queue, byParent[queue[0].pid]...)
+	}
+	return groups
+}
+
+type procStat struct{ pid, parent, group, session int }
+
+// sessionProcesses returns the other processes of a session. It returns nil if /proc is missing or belongs to another
+// PID namespace.
+func sessionProcesses(session int) (processes []procStat) {
+	self := os.Getpid()
+	if link, _ := os.Readlink("/proc/self"); link != strconv.Itoa(self) {
+		return nil
+	}
+	entries, _ := os.ReadDir("/proc") // a partial list is still useful
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == self {
+			continue
+		}
+		if sid, err := unix.Getsid(pid); err != nil || sid != session { // much cheaper than reading the file
+			continue
+		}
+		if p, err := readProcStat(pid); err == nil && p.session == session {
+			processes = append(processes, p)
+		}
+	}
+	return processes
+}
+
+func readProcStat(pid int) (procStat, error) {
+	p := procStat{pid: pid}
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return p, err
+	}
+	fields := stat[bytes.LastIndexByte(stat, ')')+1:] // the command name may contain spaces and parentheses
+	var state string
+	_, err = fmt.Sscan(string(fields), &state, &p.parent, &p.group, &p.session)
+	return p, err
+}

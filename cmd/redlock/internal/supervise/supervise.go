@@ -1,0 +1,62 @@
+// Package supervise runs a command, and keeps it and its descendants from outliving a lease.
+package supervise
+
+import (
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/redquorum/locks/redlock"
+)
+
+// ExitSignal plus the number of a signal is the exit code, as in a shell, of a process that the signal has ended.
+const ExitSignal = 128
+
+// OuterVariable lists the public holder IDs of all enclosing invocations of redlock run. A job's environment
+// must have it, as the guardian recognizes the job's processes by it.
+const OuterVariable = "REDLOCK_OUTER"
+
+// Job is a command to run under a lease. It gets the standard streams of this process.
+type Job struct {
+	Path      string
+	Args, Env []string
+
+	Lease     *redlock.Lease
+	TTL       time.Duration // of the lease
+	MaxHold   time.Duration // of the lease; 0: no limit
+	KillAfter time.Duration // the grace period before SIGKILL, also for leftover processes
+
+	Warn func(error) // reports that the job starts without a guardian
+}
+
+// Result describes how a job has ended.
+type Result struct {
+	Code            int
+	Signal          syscall.Signal // that ended the command; 0: none
+	Stopped         error          // why the command was stopped, or may have run without the lock
+	KilledLeftovers bool           // the command exited by itself, but its processes had to be killed
+}
+
+// CatchSignals relays the signals that end a process. Pass the result to [Job.Run].
+func CatchSignals() chan os.Signal {
+	signals := make(chan os.Signal, 16)
+	notifyUnlessIgnored(signals, terminationSignals)
+	return signals
+}
+
+// IgnoreClosedOutput lets this process survive a write to a closed pipe.
+func IgnoreClosedOutput() { discardSignals(outputSignals) }
+
+// Run starts the command, forwards signals to it, and returns when none of its processes is left, so that the lease can
+// be released. It fails only if the command cannot start. A process can run one job.
+func (j *Job) Run(signals chan os.Signal) (Result, error) {
+	notifyUnlessIgnored(signals, userSignals) // only now, because they must not interrupt the wait for the lock
+	c, err := startChild(j)
+	if err != nil {
+		return Result{}, err
+	}
+	w := watchdog{lease: j.Lease, child: c, policy: newStopPolicy(j.TTL, j.KillAfter, j.MaxHold)}
+	status := w.wait(filterBroadcasts(signals))
+	unexpected := c.cleanUp() && !w.signaled && w.cause == nil && status.signal == 0
+	return Result{Code: status.code, Signal: status.signal, Stopped: w.cause, KilledLeftovers: unexpected}, nil
+}

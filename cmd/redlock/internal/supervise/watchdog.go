@@ -1,0 +1,117 @@
+package supervise
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redquorum/locks/internal/bridge"
+	"github.com/redquorum/locks/redlock"
+)
+
+// watchdog keeps the command from outliving the lease (I4).
+//
+// It polls [redlock.Lease.Validity] because renewal moves the deadline, and timers stop while the machine is suspended.
+type watchdog struct {
+	lease  *redlock.Lease
+	child  *child
+	policy stopPolicy
+
+	signaled bool      // a termination signal was forwarded
+	termSent time.Time // when the watchdog sent SIGTERM; zero: not yet
+	cause    error     // why the command was stopped, or may have run without the lock
+}
+
+// leftoverPollInterval is how often the watchdog checks whether leftover processes have exited.
+const leftoverPollInterval = 20 * time.Millisecond
+
+// wait forwards signals until the command has exited and its leftover processes have had their grace period. It never
+// writes to stderr, which could block while the lease expires.
+func (w *watchdog) wait(signals <-chan os.Signal) exitStatus {
+	status := w.waitForCommand(signals)
+	if (w.signaled || status.signal != 0) && w.termSent.IsZero() {
+		// Not earlier: a running command may relay signals to the groups it has created, which would get them twice.
+		w.child.signalOtherGroups(syscall.SIGTERM)
+	}
+	w.waitForLeftovers(signals)
+	if w.lease.Validity() == 0 { // the command may have overlapped with another holder
+		w.recordCause()
+	}
+	return status
+}
+
+func (w *watchdog) waitForCommand(signals <-chan os.Signal) exitStatus {
+	ticker := time.NewTicker(w.policy.pollInterval())
+	defer ticker.Stop()
+	leaseDone := w.lease.Context().Done()
+	for {
+		select {
+		case status := <-w.child.exited:
+			return status
+		case sig := <-signals:
+			w.child.signal(sig)
+			w.signaled = w.signaled || slices.Contains(terminationSignals, sig)
+		case <-leaseDone:
+			leaseDone = nil
+			w.enforcePolicy()
+		case <-ticker.C:
+			w.enforcePolicy()
+			w.child.foregroundIfStopped()
+		}
+	}
+}
+
+// waitForLeftovers gives the processes that outlive the command killAfter to finish, or less if the lease ends sooner.
+func (w *watchdog) waitForLeftovers(signals <-chan os.Signal) {
+	ticker := time.NewTicker(min(w.policy.pollInterval(), leftoverPollInterval))
+	defer ticker.Stop()
+	for start := time.Now(); time.Since(start) < w.policy.killAfter && w.child.hasLeftovers(); {
+		w.enforcePolicy()
+		select {
+		case sig := <-signals:
+			if slices.Contains(terminationSignals, sig) {
+				w.child.signal(sig)
+				w.child.signalOtherGroups(sig)
+			}
+		case <-w.lease.Context().Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+// enforcePolicy performs the action that is due. SIGKILL is repeated on every call.
+func (w *watchdog) enforcePolicy() {
+	sinceTerm := time.Duration(-1)
+	if !w.termSent.IsZero() {
+		sinceTerm = time.Since(w.termSent)
+	}
+	switch w.policy.nextAction(w.lease.Validity(), bridge.Redlock.Age(w.lease), sinceTerm) {
+	case actionTerminate:
+		w.child.signal(syscall.SIGTERM)
+		w.child.signalOtherGroups(syscall.SIGTERM)
+		w.termSent = time.Now()
+		w.recordCause()
+	case actionKill:
+		w.child.kill()
+		w.recordCause()
+	case actionNone:
+	}
+}
+
+// recordCause records why the command must stop. The first cause wins.
+func (w *watchdog) recordCause() {
+	switch {
+	case w.cause != nil:
+	case w.policy.reachedMaxHold(bridge.Redlock.Age(w.lease)): // first, because the limit also ends the lease
+		w.cause = fmt.Errorf("hold %q: the maximum hold was reached, so the command was ended", w.lease.Name())
+	case w.lease.Validity() == 0:
+		<-w.lease.Context().Done() // cancellation may lag slightly behind expiry
+		w.cause = context.Cause(w.lease.Context())
+	default:
+		w.cause = fmt.Errorf("hold %q: the lease was not extended in time, so the command was ended", w.lease.Name())
+	}
+}

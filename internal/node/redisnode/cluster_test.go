@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -347,4 +348,46 @@ type keyRecorder struct {
 func (r *keyRecorder) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
 	r.slots.ClusterKeySlot(ctx, key)
 	return r.ClusterClient.MasterForKey(ctx, key)
+}
+
+// ForEachMaster adds a master without slots, which takes every lookup to rule out.
+func (r *keyRecorder) ForEachMaster(ctx context.Context, f func(context.Context, *redis.Client) error) error {
+	return errors.Join(r.ClusterClient.ForEachMaster(ctx, f), f(ctx, new(redis.Client)))
+}
+
+// lookupCounter counts the keys that are looked up.
+type lookupCounter struct {
+	*redis.ClusterClient
+	lookups int
+}
+
+func (c *lookupCounter) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
+	c.lookups++
+	return c.ClusterClient.MasterForKey(ctx, key)
+}
+
+func TestForEachShard_NeedsFewLookups(t *testing.T) {
+	t.Parallel()
+	for _, shards := range []int{1, 3, 10, 100} {
+		var slots []redis.ClusterSlot
+		for i := range shards {
+			master := redis.ClusterNode{Addr: fmt.Sprint("127.0.0.1:", 1+i)}
+			slots = append(slots, redis.ClusterSlot{
+				Start: i * hashSlots / shards, End: (i+1)*hashSlots/shards - 1, Nodes: []redis.ClusterNode{master},
+			})
+		}
+		cluster := &lookupCounter{ClusterClient: redis.NewClusterClient(&redis.ClusterOptions{
+			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return slots, nil },
+			Dialer:       func(context.Context, string, string) (net.Conn, error) { return nil, errDeadShard },
+		})}
+		t.Cleanup(func() { _ = cluster.Close() })
+		var visits atomic.Int32
+		err := forEachShard(t.Context(), cluster, func(*redis.Client) error {
+			visits.Add(1)
+			return nil
+		})
+		if err != nil || int(visits.Load()) != shards || cluster.lookups > 10*shards {
+			t.Errorf("%d shards: %d visits after %d lookups, error %v", shards, visits.Load(), cluster.lookups, err)
+		}
+	}
 }

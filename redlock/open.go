@@ -187,11 +187,7 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 	for i, s := range specs {
 		nodes[i] = s.open(i, &config.servers, config.timeout())
 	}
-	c := newClient(config, nodes, drift.System{}, slotted)
-	if config.guard.Enabled() && len(nodes) < minGuardedNodes { // with more, one quarantine stops no caller
-		c.engine.WatchForLoss()
-	}
-	return c, nil
+	return newClient(config, nodes, drift.System{}, slotted), nil
 }
 
 func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {

@@ -260,3 +260,17 @@ type anonymousConn struct{ net.Conn }
 func (c anonymousConn) Write(p []byte) (int, error) {
 	return c.Conn.Write([]byte(strings.ReplaceAll(string(p), "'run_id:", "'absent:")))
 }
+
+func TestRestartGuard_IdleClientChecksOnlyFewMasters(t *testing.T) {
+	for masters := 1; masters <= 4; masters++ {
+		for _, guard := range []bool{false, true} {
+			locktest.RunWithDefaultMaxTTL(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client(redlock.WithRestartGuard(guard))
+				time.Sleep(time.Minute)
+				if calls, want := c.Links[0].Calls(), guard && masters < 3; (calls > 0) != want {
+					t.Errorf("%d masters, guard %v: %d calls in an idle minute", masters, guard, calls)
+				}
+			})
+		}
+	}
+}

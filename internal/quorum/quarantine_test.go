@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -100,5 +101,24 @@ func TestWatchForLoss_QuarantineRunsWithoutCallers(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestWatchForLoss_BoundsInterval(t *testing.T) {
+	for maxTTL, interval := range map[time.Duration]time.Duration{
+		time.Second: time.Second, 10 * time.Second: 5 * time.Second, time.Hour: 20 * time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, masters := watchingEngine(t, 1, maxTTL)
+			masters[0].Wipe()
+			time.Sleep(interval - time.Millisecond)
+			if keys := masters[0].Keys(); len(keys) > 0 {
+				t.Errorf("MaxTTL %v: the master has %q before %v", maxTTL, keys, interval)
+			}
+			time.Sleep(2 * time.Millisecond)
+			if !slices.Contains(masters[0].Keys(), node.RecordKey("lock")) {
+				t.Errorf("MaxTTL %v: the master has no record after %v", maxTTL, interval)
+			}
+		})
 	}
 }

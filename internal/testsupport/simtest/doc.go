@@ -6,6 +6,9 @@
 // returns a [History] with any violations. The checks exempt only what violates an assumption of docs/guarantees.md
 // or reaches a limit of docs/algorithm.md; see assumptions.go.
 //
+// Clients are built as in production, so those with one or two guarded masters check them while idle. Half of the plans
+// also use the roster.
+//
 //	make sim SEEDS=20000  # new schedules, a fifth of each kind
 //	make mutants          # check that the tests detect injected bugs
 //	go test ./internal/testsupport/simtest -run Simulation/rw -seeds 1 -seed 42 -out /tmp  # replay one schedule

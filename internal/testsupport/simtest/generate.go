@@ -30,6 +30,7 @@ func Generate(kind string, seed uint64) *Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), kind: kind, timeout: defaultNodeTimeout}
 	g.longTTLs, g.fair, g.permits = g.oneIn(4), g.oneIn(2), 1+g.IntN(4)
 	p := &Plan{Kind: kind, Seed: seed, Nodes: []int{1, 2, 3, 3, 3, 4, 4, 5, 5, 6}[g.IntN(10)], Jitter: g.upTo(10 * ms)}
+	p.Roster = mix(seed)%2 == 0 // a draw would change the schedule of every seed
 	for range p.Nodes {
 		p.Rates = append(p.Rates, g.rate())
 	}

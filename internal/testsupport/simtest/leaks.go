@@ -11,6 +11,9 @@ import (
 // drainTime is how long late messages and retried releases can remain in flight after the last fault.
 const drainTime = maxDelay + 10*defaultNodeTimeout
 
+// rosterLifetime is how long a roster outlasts its newest card, with an hour to spare for a slow clock.
+const rosterLifetime = 26 * time.Hour
+
 // finish waits for all faults to end and checks that nothing leaks (I5): first the ended leases, then, after closing
 // the clients, every key.
 func (sim *simulation) finish() {
@@ -31,6 +34,10 @@ func (sim *simulation) finish() {
 		_ = c.Close()
 	}
 	time.Sleep(max(sim.plan.longestTTL(-1), sim.plan.largestMaxTTL()) + 2*node.TicketTTL)
+	if sim.plan.Roster {
+		sim.checkEmpty(node.NewRestartGuard("lock", 0, 0).RosterKey())
+		time.Sleep(rosterLifetime)
+	}
 	sim.checkEmpty()
 }
 
@@ -84,13 +91,14 @@ func (h *History) lastGrants() (grants []event) {
 	return grants
 }
 
-// checkEmpty checks that masters have only fencing counters and the record of the restart guard.
-func (h *History) checkEmpty() {
+// checkEmpty checks that masters have only fencing counters, the record of the restart guard, and the given keys.
+func (h *History) checkEmpty(except ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range h.net.masters {
 		for _, key := range m.Keys() {
-			if !strings.Contains(key, ":redlock:fence") && !strings.HasPrefix(key, node.RecordKey("lock")) {
+			if !strings.Contains(key, ":redlock:fence") && !strings.HasPrefix(key, node.RecordKey("lock")) &&
+				!slices.Contains(except, key) {
 				h.violatef("I5: %v is left on %v", key, m)
 			}
 		}

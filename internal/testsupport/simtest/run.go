@@ -92,6 +92,9 @@ func (sim *simulation) connect(t *testing.T, i int) {
 		longest := max(time.Second, sim.plan.longestTTL(-1))
 		opts = append(opts, redlock.WithTTL(longest), redlock.WithMaxTTL(sim.plan.maxTTL(i)))
 	}
+	if sim.plan.Roster {
+		opts = append(opts, bridge.Redlock.WithRoster(true), redlock.WithObserver(sim.checkNoMismatch))
+	}
 	if sim.plan.FenceIdleTTL > 0 {
 		opts = append(opts, redlock.WithFenceIdleTTL(sim.plan.FenceIdleTTL))
 	}
@@ -103,6 +106,15 @@ func (sim *simulation) connect(t *testing.T, i int) {
 		time.AfterFunc(at, func() { sim.closeClient(i, c) })
 	}
 	sim.clients = append(sim.clients, c)
+}
+
+// checkNoMismatch checks that faults cause no false alarm. The clients' masters differ by one at most, which is safe.
+func (h *History) checkNoMismatch(_ context.Context, e redlock.Event) {
+	if other, ok := e.(redlock.MismatchEvent); ok {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.violatef("roster: a false alarm about %v", other)
+	}
 }
 
 // closeClient closes client i as planned, and records whether that timed out.

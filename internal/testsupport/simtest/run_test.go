@@ -125,6 +125,45 @@ func TestRun_DetectsExcessDrift(t *testing.T) {
 	t.Error("leases outlived their locks in 100 schedules, but no check failed")
 }
 
+// firstPlan returns the first generated plan that satisfies want.
+func firstPlan(t *testing.T, want func(p *simtest.Plan) bool) *simtest.Plan {
+	t.Helper()
+	for seed := range uint64(100) {
+		if p := simtest.Generate("mutex", seed); want(p) {
+			return p
+		}
+	}
+	t.Fatal("no such plan among 100")
+	return nil
+}
+
+func timelineOf(t *testing.T, p *simtest.Plan) string {
+	t.Helper()
+	var timeline strings.Builder
+	simtest.Run(t, p).Print(&timeline)
+	return timeline.String()
+}
+
+func TestRun_StoresCardsInSomeSchedules(t *testing.T) {
+	for _, want := range []bool{false, true} {
+		p := firstPlan(t, func(p *simtest.Plan) bool { return p.Roster == want })
+		if got := strings.Contains(timelineOf(t, p), "roster with its card: granted"); got != want {
+			t.Errorf("seed %d: a card is stored: %v, want %v", p.Seed, got, want)
+		}
+	}
+}
+
+func TestRun_IdleClientsCheckFewMasters(t *testing.T) {
+	for masters, want := range map[int]bool{1: true, 2: true, 3: false} {
+		p := firstPlan(t, func(p *simtest.Plan) bool { return p.Guard && p.Nodes == masters })
+		p.Clients = append(p.Clients, simtest.Client{Rate: 1, MaxTTL: p.Clients[0].MaxTTL})
+		check := fmt.Sprintf("c%d → n1  check", len(p.Clients))
+		if got := strings.Contains(timelineOf(t, p), check); got != want {
+			t.Errorf("seed %d, %d masters: an idle client checks them: %v, want %v", p.Seed, masters, got, want)
+		}
+	}
+}
+
 // FuzzSchedules runs generated plans with arbitrary parts removed.
 func FuzzSchedules(f *testing.F) {
 	for i := range simtest.Kinds {

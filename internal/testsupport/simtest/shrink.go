@@ -69,6 +69,7 @@ func reductions(p *Plan) (all []reduction) {
 	}
 	all = append(all,
 		func(p *Plan) bool { return reset(&p.Loss) },
+		func(p *Plan) bool { return reset(&p.Roster) },
 		func(p *Plan) bool { return reset(&p.Offsets) })
 	for i, c := range p.Clients {
 		for j, tasks := range c.Callers {

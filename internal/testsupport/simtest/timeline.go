@@ -74,6 +74,9 @@ func (p *printer) formatOp(op *node.Op) string {
 	if op.Holder != "" {
 		text += " " + p.alias(op.Holder)
 	}
+	if op.Card != nil {
+		text += " with its card"
+	}
 	if op.Kind == node.Extend || op.Kind == node.Repair {
 		text += fmt.Sprint(" by ", op.TTL)
 	}

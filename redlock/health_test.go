@@ -233,3 +233,14 @@ func TestHealth_NewMastersVoteOnlyOnceResolved(t *testing.T) {
 		locktest.WantErr(t, err, nil)
 	})
 }
+
+// A replica refuses writes too, but its role says more than that error.
+func TestHealth_DescribesReplica(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1, "--replicaof", "127.0.0.1", redistest.FreePort(t))
+	all, err := locktest.Open(t, servers).Health(t.Context())
+	locktest.WantErr(t, err, redlock.ErrNoQuorum)
+	if h := all[0]; h.Err != nil || h.Role != "slave" || h.Votes() {
+		t.Errorf("got %+v, want a replica without an error", h)
+	}
+}

@@ -161,3 +161,19 @@ func TestWatch_EndsWithCause(t *testing.T) {
 		}
 	})
 }
+
+// A holder from another library has no token.
+func TestWatch_DoesNotPassTokenToNextHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m := leaderMutex(cl.Client(), "leader")
+		l := locktest.Acquire(t, m)
+		want := watch(t.Context(), t, m)
+		want(heldBy("leader", l))
+		locktest.Release(t, l)
+		want("nobody")
+		for _, n := range cl.Nodes {
+			locktest.SetLock(t, n, "a", "foreign", time.Hour)
+		}
+		want(describeState(&redlock.Holder{Token: 0}, nil))
+	})
+}

@@ -86,3 +86,19 @@ func TestAcquire_FailsWithoutValidity(t *testing.T) {
 		}
 	})
 }
+
+func TestAcquire_RepeatsWithNewIDAndSameLabel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &backingOffNode{Node: memnode.New("master", nodeTimeout)}
+		n.pausing.Store(true)
+		e := quorum.New([]node.Node{n}, drift.Plain{}, rand.Int64N, 0.01)
+		req := request(t, quorum.NewHolder("job 1"))
+		claim, res := e.Acquire(t.Context(), req)
+		if claim == nil {
+			t.Fatalf("%+v", res)
+		}
+		if got := claim.Holder(); node.IDOf(got) == node.IDOf(req.Holder) || node.LabelOf(got) != "job 1" {
+			t.Errorf("the holder is %q after an attempt of %q", got, req.Holder)
+		}
+	})
+}

@@ -213,3 +213,24 @@ func TestWait_ServesFairLockInOrder(t *testing.T) {
 		}
 	})
 }
+
+// Queues are pooled, and a pool may drop them, so the test makes several tries.
+func TestWait_ReportsNoResultOfAnotherLock(t *testing.T) {
+	run(t, func(t *testing.T, c *client) {
+		c.occupy(ttl, "a", "a", "a")
+		keys, err := node.NewKeys("lock", "free")
+		if err != nil {
+			t.Fatal(err)
+		}
+		free := c.req
+		free.Keys = []node.Keys{keys}
+		for range 5 {
+			ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
+			held := func() waitq.Outcome { return c.wait(ctx, slowBackoff) }
+			want(t, held, quorum.Taken, waitq.Canceled, nodeTimeout, nodeTimeout)
+			cancel()
+			other := func() waitq.Outcome { return c.Wait(ctx, free, slowBackoff, never, func(int) {}) }
+			want(t, other, quorum.Interrupted, waitq.Canceled, 0, 0)
+		}
+	})
+}

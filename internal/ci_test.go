@@ -1,0 +1,44 @@
+//go:build unix
+
+package internal_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// stubbed lists the programs of .ci/run that could change the machine, or be missing from it.
+const stubbed = `apt-get docker dockerd gcc git go ip iptables mariadbd nproc prometheus psql redis-server service spin
+	systemctl`
+
+func TestCI_PassesOnlyAfterLastStep(t *testing.T) {
+	for _, tt := range []struct{ name, suite, make, want string }{
+		{"success", "change", "true", "passed"},
+		{"nightly success", "nightly", "true", "passed"},
+		{"failure", "change", `[ "$1" != test ]`, "FAILED in test (exit 1)"},
+		{"terminated", "change", `[ "$1" != test ] || kill -TERM $PPID`, "INTERRUPTED in test"},
+		{"terminated in the last step", "nightly", "kill -TERM $PPID", "INTERRUPTED in nightly"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			stubs := t.TempDir()
+			stub := func(name, script string) {
+				if err := os.WriteFile(filepath.Join(stubs, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for name := range strings.FieldsSeq(stubbed) {
+				stub(name, "true")
+			}
+			stub("make", tt.make)
+			cmd := exec.CommandContext(t.Context(), "bash", "../.ci/run", tt.suite)
+			cmd.Env = append(os.Environ(), "PATH="+stubs+":"+os.Getenv("PATH"))
+			out, err := cmd.CombinedOutput()
+			if !strings.HasSuffix(string(out), "in all: "+tt.want+"\n") || (err == nil) != (tt.want == "passed") {
+				t.Errorf("error %v, want %q:\n%s", err, tt.want, out)
+			}
+		})
+	}
+}

@@ -1,8 +1,10 @@
 package memnode
 
 import (
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	lua "github.com/yuin/gopher-lua"
@@ -13,9 +15,10 @@ import (
 
 // interpreter runs scripts like a Redis server, one at a time.
 type interpreter struct {
-	state *lua.LState
-	store *store   // of the master whose script runs
-	keys  []string // declared by the running script
+	state   *lua.LState
+	command script.Command // kept for its buffers
+	store   *store         // of the master whose script runs
+	keys    []string       // declared by the running script
 }
 
 // interpreters is a free list shared by all masters, since creating an interpreter costs as much as many script runs.
@@ -28,6 +31,7 @@ func newInterpreter() *interpreter {
 		in.state.Push(in.state.NewFunction(open))
 		in.state.Call(0, 0)
 	}
+	in.state.SetField(in.state.GetGlobal("string"), "format", in.state.NewFunction(format))
 	redis := in.state.NewTable()
 	call := in.state.NewFunction(in.call)
 	redis.RawSetString("call", call)
@@ -71,10 +75,10 @@ func (s *store) eval(ops []*node.Op) (reply any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, args := new(script.Command).Set(false, ops...).Inputs()
+	keys, args := in.command.Set(false, ops...).Inputs()
 	in.store, in.keys = s, keys
-	in.state.SetGlobal("KEYS", stringTable(keys))
-	in.state.SetGlobal("ARGV", stringTable(args))
+	in.state.SetGlobal("KEYS", stringTable(in.state, keys))
+	in.state.SetGlobal("ARGV", stringTable(in.state, args))
 	if err := in.state.CallByParam(lua.P{Fn: program, NRet: 1, Protect: true}); err != nil {
 		return nil, err
 	}
@@ -97,7 +101,26 @@ func (in *interpreter) call(state *lua.LState) int {
 			state.RaiseError("undeclared key %s", key)
 		}
 	}
-	state.Push(toLua(command(in.store, args)))
+	state.Push(toLua(state, command(in.store, args)))
+	return 1
+}
+
+// format implements string.format for the two verbs that the scripts use. The interpreter's own goes through package
+// fmt twice for each value, which is slow.
+func format(state *lua.LState) int {
+	text, rest, found := strings.Cut(state.CheckString(1), "%")
+	out := append(make([]byte, 0, 128), text...)
+	for arg := 2; found; arg++ {
+		text, rest, found = strings.Cut(rest, "%")
+		if after, ok := strings.CutPrefix(text, "s"); ok {
+			out = append(append(out, state.CheckString(arg)...), after...)
+		} else if after, ok := strings.CutPrefix(text, ".0f"); ok {
+			out = append(strconv.AppendFloat(out, math.RoundToEven(float64(state.CheckNumber(arg))), 'f', -1, 64), after...)
+		} else {
+			state.RaiseError("unknown verb %%%s", text)
+		}
+	}
+	state.Push(lua.LString(out))
 	return 1
 }
 
@@ -114,8 +137,8 @@ func keysOf(command string, args []string) []string {
 }
 
 // stringTable converts args to a table of strings, as Redis does for KEYS and ARGV.
-func stringTable(args []string) *lua.LTable {
-	table := &lua.LTable{Metatable: lua.LNil}
+func stringTable(state *lua.LState, args []string) *lua.LTable {
+	table := state.CreateTable(len(args), 0)
 	for _, arg := range args {
 		table.Append(lua.LString(arg))
 	}
@@ -131,16 +154,16 @@ func toArgument(v lua.LValue) string {
 }
 
 // toLua converts a command's reply to a Lua value.
-func toLua(reply any) lua.LValue {
+func toLua(state *lua.LState, reply any) lua.LValue {
 	switch v := reply.(type) {
 	case int:
 		return lua.LNumber(v)
 	case string:
 		return lua.LString(v)
 	case []any:
-		table := &lua.LTable{Metatable: lua.LNil}
+		table := state.CreateTable(len(v), 0)
 		for _, element := range v {
-			table.Append(toLua(element))
+			table.Append(toLua(state, element))
 		}
 		return table
 	default:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -120,9 +121,11 @@ func TestToken_RaiseIsCancelable(t *testing.T) {
 // Despite reordered messages, diverging counters and skewed clocks, tokens strictly increase in grant order (I3) and
 // mutual exclusion holds (I1).
 func TestToken_IncreasesUnderRandomSchedules(t *testing.T) {
-	seeds := uint64(300) // make sim runs many more
+	seeds := uint64(30) // make sim runs many more
 	if testing.Short() {
 		seeds = 10
+	} else if os.Getenv("REDLOCK_LONG") != "" {
+		seeds = 300
 	}
 	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) { runSchedule(t, seed) })

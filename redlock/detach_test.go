@@ -284,6 +284,7 @@ func TestResume_ReadsHandleVersion1(t *testing.T) {
 }
 
 func TestResume_GroupOnRealMasters(t *testing.T) {
+	t.Parallel()
 	var events []string
 	record := func(_ context.Context, e redlock.Event) {
 		switch e := e.(type) {

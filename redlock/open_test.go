@@ -70,6 +70,7 @@ func TestOpen_WarnsOfLikelyMistakes(t *testing.T) {
 }
 
 func TestOpen_UserPasswordAndDatabase(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.DB.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">p@ss:word", "~*", "+@all")
 	c := locktest.OpenURLs(t, []string{"redis://locker:p%40ss%3Aword@" + s.Addr + "/3"})
@@ -120,6 +121,7 @@ func TestOpen_DocumentedACLSuffices(t *testing.T) {
 }
 
 func TestOpen_UnixSocket(t *testing.T) {
+	t.Parallel()
 	socket := redistest.Socket(t)
 	s := redistest.Start(t, 1, "--unixsocket", socket)[0]
 	locktest.WantUsable(t, locktest.OpenURLs(t, []string{"unix://" + socket}), s.DB)

@@ -34,6 +34,7 @@ func urlsAs(user string, servers []*redistest.Server) (urls []string) {
 }
 
 func TestRoster_WorksWithDocumentedACL(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 3)
 	addACLUser(t, servers, false)
 	servers[0].ACL(t, "locker >top-secret")
@@ -51,6 +52,7 @@ func TestRoster_WorksWithDocumentedACL(t *testing.T) {
 }
 
 func TestRoster_IsSilentIfUnavailable(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 1)
 	servers[0].ACL(t, "narrow on >p ~lock:* ~{lock:*}:redlock:* ~{lock}:redlock:node* +@all")
 	if log := runBriefly(t, urlsAs("narrow:p", servers)); log != "" || len(servers[0].Keys(rosterKey)) > 0 {
@@ -66,6 +68,7 @@ func TestRoster_IsSilentIfUnavailable(t *testing.T) {
 }
 
 func TestRoster_IsNotListedAsLock(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 1)
 	for _, prefix := range []string{"lock", "", "{app}", "{app}:mutex:line"} {
 		servers[0].DB.FlushAll(t.Context())
@@ -78,6 +81,7 @@ func TestRoster_IsNotListedAsLock(t *testing.T) {
 }
 
 func TestRoster_NoAlarmAfterPromotion(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 4, "--repl-diskless-sync-delay", "0")
 	master, replica := servers[2], servers[3]
 	host, port, _ := strings.Cut(master.Addr, ":")
@@ -97,6 +101,7 @@ func TestRoster_NoAlarmAfterPromotion(t *testing.T) {
 
 // A cluster is one master through any of its seeds, and a Sentinel's master is the same one at its own address.
 func TestRoster_IdentifiesClusterAndSentinelMasters(t *testing.T) {
+	t.Parallel()
 	shards, _ := redistest.StartCluster(t, 2)
 	servers := redistest.Start(t, 2)
 	sentinel, _ := redistest.StartSentinel(t, servers[0])
@@ -112,6 +117,7 @@ func TestRoster_IdentifiesClusterAndSentinelMasters(t *testing.T) {
 }
 
 func TestRoster_BoundsHostileCards(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 1)
 	db, now := servers[0].DB, float64(time.Now().UnixMilli())
 	add := func(score float64, id, label string) {

@@ -36,6 +36,7 @@ func (c *lossyConn) Read(p []byte) (int, error) {
 }
 
 func TestClientConn_TimesOut(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: -1, ContextTimeoutEnabled: true}) // no read timeout
 	t.Cleanup(func() { _ = user.Close() })
@@ -52,6 +53,7 @@ func TestClientConn_TimesOut(t *testing.T) {
 
 // A silent retry would hide that the first command is in doubt. This sets the minimum version of go-redis.
 func TestClientConn_DisablesClusterRetries(t *testing.T) {
+	t.Parallel()
 	servers, _ := redistest.StartCluster(t, 1)
 	client := redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: []string{servers[0].Addr},
@@ -76,6 +78,7 @@ func TestClientConn_DisablesClusterRetries(t *testing.T) {
 // By default go-redis retries a command whose reply was lost. A retried acquire would increment the fence counter
 // twice.
 func TestClientConn_DisablesRetries(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	user := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: shortTimeout}) // three retries by default
 	t.Cleanup(func() { _ = user.Close() })

@@ -34,6 +34,7 @@ func nameOn(t *testing.T, cluster *redis.ClusterClient, s *redistest.Server) str
 }
 
 func TestCluster_IsolatesFrozenShard(t *testing.T) {
+	t.Parallel()
 	servers, cluster := redistest.StartCluster(t, 2)
 	healthy, frozen := nameOn(t, cluster, servers[0]), nameOn(t, cluster, servers[1])
 	n := serve(t, wrap("cluster", cluster, timeout))
@@ -63,6 +64,7 @@ func TestCluster_IsolatesFrozenShard(t *testing.T) {
 
 // In a cluster, PUBLISH counts only local subscribers, so a result of 0 does not mean that the message was lost.
 func TestCluster_WakesOneWaiter(t *testing.T) {
+	t.Parallel()
 	clustered, _ := redistest.StartCluster(t, 1)
 	for s, want := range map[*redistest.Server]int{clustered[0]: 1, redistest.Start(t, 1)[0]: 3} {
 		n := openNode(t, s)
@@ -152,6 +154,7 @@ func TestCluster_FollowsFailoverDuringLogin(t *testing.T) {
 }
 
 func TestCluster_ReconnectReachesShards(t *testing.T) {
+	t.Parallel()
 	servers := redistest.Start(t, 1)
 	var refuse atomic.Bool
 	opt := redis.ClusterOptions{CredentialsProviderContext: func(context.Context) (user, password string, err error) {

@@ -52,6 +52,7 @@ func (p *tokenProvider) subscribers() []auth.CredentialsListener {
 
 // Azure and AWS issue tokens that last an hour or less, and close a connection when its token expires.
 func TestCredentials_ApplyToNewConnections(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >one ~* &* +@all")
 	p := &tokenProvider{password: "one"}

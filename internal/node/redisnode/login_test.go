@@ -23,6 +23,7 @@ import (
 )
 
 func TestLogin_RunsOnConnect(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1, "--requirepass", "secret")[0]
 	errDenied := errors.New("no ticket today")
 	for _, want := range []error{nil, errDenied} {

@@ -12,6 +12,7 @@ import (
 )
 
 func TestNoScript_CallIsNotReplayed(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
 	wantVotes(t, sendAll(p, acquireOf("a"), releaseOf("a")), "granted", "granted")
@@ -32,6 +33,7 @@ func TestNoScript_CallIsNotReplayed(t *testing.T) {
 }
 
 func TestNoScript_ReloadsEveryScript(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
 	verify, inspect := op(node.Verify, "a", "a"), op(node.Inspect, "a", "a")
@@ -52,6 +54,7 @@ func TestNoScript_ReloadsEveryScript(t *testing.T) {
 }
 
 func TestNoScript_SparesCallsThatAreNotRepeated(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
 	dequeue, takeover := op(node.Dequeue, "a", "a"), op(node.Acquire, "a", "a")

@@ -2,6 +2,7 @@ package redisnode_test
 
 import (
 	"context"
+	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -29,6 +30,11 @@ func open(t *testing.T, s *redistest.Server) *redisnode.Node {
 
 // Redis and memnode must reply identically to the same scripts. Their clocks agree, and only the suite advances them.
 func TestConformance_RandomOperations(t *testing.T) {
+	t.Parallel()
+	operations := 3000
+	if os.Getenv("REDLOCK_LONG") != "" {
+		operations = 10_000
+	}
 	for i := range 2 {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()
@@ -54,16 +60,18 @@ func TestConformance_RandomOperations(t *testing.T) {
 					s.DB.Del(context.Background(), key)
 					mem.Evict(key)
 				},
-			}, randtest.Seed(t), 10_000)
+			}, randtest.Seed(t), operations)
 		})
 	}
 }
 
 func TestConformance_EdgeCases(t *testing.T) {
+	t.Parallel()
 	nodetest.EdgeCases(t, open(t, redistest.Start(t, 1)[0]))
 }
 
 func TestConformance_RestartRecord(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	nodetest.Quarantine(t, open(t, s), func(key string) { s.DB.Del(context.Background(), key) })
 }

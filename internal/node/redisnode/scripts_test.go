@@ -26,6 +26,7 @@ func readerOp(kind node.Kind) *node.Op {
 }
 
 func TestQueue_RenewsTicketsWhenOutOfMemory(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	if err := s.DB.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
@@ -37,6 +38,7 @@ func TestQueue_RenewsTicketsWhenOutOfMemory(t *testing.T) {
 
 // Earlier releases do not reset the mark up to which the queue has only readers.
 func TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease(t *testing.T) {
+	t.Parallel()
 	s, _ := redistest.StartStill(t, time.Now())
 	n, ctx, keys := open(t, s), t.Context(), readerOp(node.Enqueue).Keys[0]
 	nodetest.Ask(n, readerOp(node.Enqueue))
@@ -57,6 +59,7 @@ func TestQueue_ReaderYieldsToReturningWriterOfEarlierRelease(t *testing.T) {
 // Every waiter can get the lock, and they come in the worst order: last first. The server's clock stands still, so no
 // ticket expires.
 func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
+	t.Parallel()
 	s, _ := redistest.StartStill(t, time.Now())
 	n := open(t, s)
 	commands := func() int {
@@ -99,6 +102,7 @@ func TestScripts_CostIsIndependentOfQueueLength(t *testing.T) {
 // A plain restart loses only locks that predate the process. If data may have been lost in any other way, the
 // quarantine starts now.
 func TestQuarantine_CountsFromProcessStart(t *testing.T) {
+	t.Parallel()
 	primary, err := net.Listen("tcp", "127.0.0.1:0") // never replies, so a replica receives no data
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSendQueue_IsFIFO(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	a := newVoteRecorder()
@@ -42,6 +43,7 @@ func TestSendQueue_IsFIFO(t *testing.T) {
 }
 
 func TestSendQueue_DeadNodeLeavesNothingInDoubt(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	a := newVoteRecorder()
@@ -67,6 +69,7 @@ func TestSendQueue_DeadNodeLeavesNothingInDoubt(t *testing.T) {
 }
 
 func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openWithTimeout(t, s, shortTimeout)
 	a := newVoteRecorder()
@@ -95,6 +98,7 @@ func TestSendQueue_TimesOutAndRecovers(t *testing.T) {
 }
 
 func TestSendQueue_IsBounded(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	a := newVoteRecorder()
@@ -124,6 +128,7 @@ func TestSendQueue_IsBounded(t *testing.T) {
 }
 
 func TestSendQueue_SkipsDroppedCall(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	a := newVoteRecorder()
@@ -154,6 +159,7 @@ func TestSendQueue_SkipsDroppedCall(t *testing.T) {
 }
 
 func TestSendQueue_CloseFailsQueuedCalls(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	a := newVoteRecorder()

@@ -20,6 +20,7 @@ import (
 )
 
 func TestSubscription_DeliversOnceConfirmed(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	e := &eventRecorder{events: make(chan event, 10)}
@@ -36,6 +37,7 @@ func TestSubscription_DeliversOnceConfirmed(t *testing.T) {
 }
 
 func TestSubscription_PreservesOrder(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	e, _ := listen(t, openNode(t, s), nil)
 	e.wantUp(t)
@@ -76,6 +78,7 @@ func TestSubscription_ReportsOutageOnce(t *testing.T) {
 
 // Left to itself, go-redis would reconnect without reporting it.
 func TestSubscription_ReconnectsOnce(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	e, _ := listen(t, openNode(t, s), nil)
 	e.wantUp(t)
@@ -89,6 +92,7 @@ func TestSubscription_ReconnectsOnce(t *testing.T) {
 }
 
 func TestSubscription_ReportsRefusedDial(t *testing.T) {
+	t.Parallel()
 	redistest.Require(t)
 	s := &redistest.Server{Addr: "127.0.0.1:" + redistest.FreePort(t)}
 	e, _ := listen(t, openNode(t, s), nil)
@@ -99,6 +103,7 @@ func TestSubscription_ReportsRefusedDial(t *testing.T) {
 }
 
 func TestSubscription_DetectsFrozenServer(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	e, _ := listen(t, openWithTimeout(t, s, time.Second), func(l *subscription) { l.pingInterval = shortTimeout })
 	e.wantUp(t)
@@ -114,6 +119,7 @@ func TestSubscription_DetectsFrozenServer(t *testing.T) {
 }
 
 func TestSubscription_RequiresConfirmation(t *testing.T) {
+	t.Parallel()
 	s := &redistest.Server{Addr: startSubscribeServer(t)}
 	e, _ := listen(t, openWithTimeout(t, s, shortTimeout), nil)
 	if err := e.wantDown(t); !errors.Is(err, errNoReply) {
@@ -123,6 +129,7 @@ func TestSubscription_RequiresConfirmation(t *testing.T) {
 }
 
 func TestSubscription_ReportsHungHandshake(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.Freeze()
 	defer s.Thaw()
@@ -133,6 +140,7 @@ func TestSubscription_ReportsHungHandshake(t *testing.T) {
 }
 
 func TestSubscription_PingsWhenIdle(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	before := s.Calls("ping")
 	e, _ := listen(t, openNode(t, s), func(l *subscription) { l.pingInterval = shortTimeout / 10 })
@@ -146,6 +154,7 @@ func TestSubscription_PingsWhenIdle(t *testing.T) {
 
 // A read timeout in the middle of a message would lose it.
 func TestSubscription_ReadsFragmentedMessage(t *testing.T) {
+	t.Parallel()
 	confirmed := "*3\r\n$9\r\nsubscribe\r\n$9\r\nlock:wake\r\n:1\r\n"
 	addr := startSubscribeServer(t, confirmed, "*3\r\n$7\r\nmessage\r\n$9\r\nlock", ":wake\r\n$1\r\na\r\n")
 	n := serve(t, new(ServerRegistry).Open("fake", &redis.Options{Addr: addr}, time.Minute))
@@ -157,6 +166,7 @@ func TestSubscription_ReadsFragmentedMessage(t *testing.T) {
 }
 
 func TestSubscription_RetriesDeniedChannel(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >secret ~* +@all resetchannels")
 	n := openAs(t, s, "x", "secret")
@@ -182,6 +192,7 @@ func TestSubscription_RetriesDeniedChannel(t *testing.T) {
 }
 
 func TestSubscription_ToleratesDeniedPing(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >secret ~* &* +@all -ping")
 	e, _ := listen(t, openAs(t, s, "x", "secret"), func(l *subscription) { l.pingInterval = shortTimeout / 10 })
@@ -191,6 +202,7 @@ func TestSubscription_ToleratesDeniedPing(t *testing.T) {
 }
 
 func TestSubscription_ReportsWrongPasswordOnce(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1, "--requirepass", "right")[0]
 	for password, want := range map[string]string{"wrong": "WRONGPASS", "": "NOAUTH"} {
 		e, _ := listen(t, openAs(t, s, "", password), func(l *subscription) { l.permanentBackoff = shortTimeout / 10 })
@@ -202,6 +214,7 @@ func TestSubscription_ReportsWrongPasswordOnce(t *testing.T) {
 }
 
 func TestSubscription_StopInterrupts(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	s.ACL(t, "x on >p ~* +@all resetchannels")
 	release := make(chan struct{})
@@ -246,6 +259,7 @@ func TestSubscription_StopInterrupts(t *testing.T) {
 }
 
 func TestSubscription_NoCallbackAfterStop(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	var publisher, stops sync.WaitGroup
@@ -309,6 +323,7 @@ func TestSubscription_DoesNotLeak(t *testing.T) {
 }
 
 func TestSubscription_LeavesWrappedClientOpen(t *testing.T) {
+	t.Parallel()
 	for protocol := 2; protocol <= 3; protocol++ {
 		s := redistest.Start(t, 1)[0]
 		user := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol})
@@ -332,6 +347,7 @@ func TestSubscription_LeavesWrappedClientOpen(t *testing.T) {
 }
 
 func TestSubscription_EndsWithNode(t *testing.T) {
+	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	n := openNode(t, s)
 	up, _ := listen(t, n, nil)

@@ -31,10 +31,27 @@ APIDIFF := .bin/tools/golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c7
 GOLANGCI := .bin/tools/github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 # The race detector needs cgo. The Lua interpreter is not instrumented: each in-memory master has its own.
-RACE := $(if $(filter 1,$(shell go env CGO_ENABLED)),-race -gcflags=github.com/yuin/gopher-lua/...=-race=false)
+RACE_FLAGS := -race -gcflags=github.com/yuin/gopher-lua/...=-race=false
+RACE := $(if $(filter 1,$(shell go env CGO_ENABLED)),$(RACE_FLAGS))
+
+# The checks spend more time compiling than running, and inlining doubles that time. It pays only in the standard
+# library and the Lua interpreter, so -l turns it off elsewhere. Packages are compiled in parallel, so a compiler needs
+# only one thread. GOFLAGS also reaches the go commands that tests and linters start, which then share the build cache.
+QUICK := -dwarf=false -c=1
+CHECK_GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=$(QUICK) -l' '-gcflags=std=$(QUICK)' \
+	'-gcflags=github.com/yuin/gopher-lua/...=$(QUICK)'
+TEST_PARTS := test-redlock test-others test-integration
+CHECKS := test $(TEST_PARTS) race compat integration sim lint release-check
+$(CHECKS): export GOFLAGS := $(CHECK_GOFLAGS)
+$(CHECKS) cross: export GOGC ?= 400
+
+GOTEST := go test -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m
 
 MODULE := github.com/redquorum/locks
 NESTED_MODULES := $(patsubst %/go.mod,%,$(wildcard */go.mod))
+
+require-commit = git cat-file -e '$1^{commit}' || \
+	{ echo 'commit $1 is missing: use a clone with full history (git fetch --unshallow)' >&2; exit 1; }
 
 .PHONY: help
 help: ## Show this help
@@ -44,12 +61,31 @@ help: ## Show this help
 demo: ## Watch workers compete for locks while masters fail
 	@go run ./cmd/redlock demo
 
-# ./redlock is named first so that the other packages run beside it. Vetting is left to make lint.
-.PHONY: test
-test: ## Run all tests, the library's with the race detector, in random order (TESTFLAGS='-run Mutex')
-	@export GORACE=atexit_sleep_ms=0
-	go test $(RACE) -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m $(TESTFLAGS) ./redlock ./...
-	cd integration && go test -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m $(TESTFLAGS) ./...
+# Three parts run side by side, so that one compiles while another waits for its servers. What all need is built first,
+# or each would compile it. ./redlock is a part of its own because it must start early, and go test would hold back the
+# results of the packages after it. Vetting is left to make lint.
+.PHONY: test $(TEST_PARTS)
+test: ## Run all tests, in random order (TESTFLAGS='-run Mutex')
+	@echo 'building the library'
+	go build ./...
+	echo 'building and running the tests'
+	$(MAKE) --no-print-directory --jobs=3 $(TEST_PARTS)
+
+test-redlock:
+	@$(GOTEST) $(TESTFLAGS) ./redlock
+
+test-others:
+	@packages=$$(go list ./... | grep -vx $(MODULE)/redlock)
+	$(GOTEST) $(TESTFLAGS) $$packages
+
+# This part has most to compile and to wait for, so it gets the largest share.
+test-integration:
+	@cd integration && $(GOTEST) -p=6 $(TESTFLAGS) ./...
+
+# ./redlock takes longest. It is named first so that the other packages run beside it.
+.PHONY: race
+race: ## Run the tests of the library and the command with the race detector (TESTFLAGS)
+	@GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) $(TESTFLAGS) ./redlock ./...
 
 .PHONY: compat
 compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Compare API and behavior with past releases, and share locks with them
@@ -69,8 +105,8 @@ nightly: ## Run the long checks: long, manual, servers, go-redis, costs, mutants
 	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long manual servers go-redis costs mutants sim soak fuzz
 
 .PHONY: long
-long: ## Run the library's load tests at full size, on every primitive
-	@REDLOCK_LONG=1 REDLOCK_SEED=random go test $(RACE) -timeout 30m $(TESTFLAGS) ./redlock
+long: ## Run the library's tests at full size, on every primitive
+	@REDLOCK_LONG=1 REDLOCK_SEED=random go test $(RACE) -timeout 30m $(TESTFLAGS) ./redlock/... ./internal/...
 
 # The tests mostly wait, so all run at once.
 .PHONY: manual
@@ -103,21 +139,23 @@ model: ## Check the models of the restart guard and of fencing tokens with Spin
 mutants: ## Put faults into a copy of the source, and check that the tests find each of them (MUTANTS=regexp)
 	@go run ./internal/testsupport/mutants -only '$(MUTANTS)'
 
+# The examples do not use gin's MessagePack codec, which is slow to compile.
 .PHONY: lint
-lint: $(GOLANGCI) $(ACTIONLINT) .bin/releases/$(LINT_BASE) ## Lint all modules and workflows, and check every go.mod
-	@$(ACTIONLINT)
+lint: $(GOLANGCI) $(ACTIONLINT) ## Lint all modules and workflows, and check every go.mod
+	@$(call require-commit,$(LINT_BASE))
+	$(ACTIONLINT)
 	$(GOLANGCI) config verify
 	$(GOLANGCI) run
 	go mod tidy -diff
 	for module in $(NESTED_MODULES); do
 		echo "lint $$module"
 		go -C $$module mod tidy -diff
-		go -C $$module vet ./...
-		(cd $$module && ../$(GOLANGCI) run --new-from-rev=$(LINT_BASE))
+		go -C $$module vet -tags=nomsgpack ./...
+		(cd $$module && ../$(GOLANGCI) run --build-tags=nomsgpack --new-from-rev=$(LINT_BASE))
 	done
 
 .PHONY: release-check
-release-check: lint cross compat ## Check what a release needs besides make test
+release-check: race lint cross compat ## Check what a release needs besides make test
 	@go test ./docs
 	cd integration && go test ./examples
 
@@ -126,7 +164,7 @@ release-check: lint cross compat ## Check what a release needs besides make test
 cross: ## Build the command for other systems
 	@for target in darwin/arm64 windows/amd64; do
 		echo "go build ($$target)"
-		CGO_ENABLED=0 GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=-N -l' -o /dev/null ./cmd/redlock
+		CGO_ENABLED=0 GOOS=$${target%/*} GOARCH=$${target#*/} go build -gcflags='all=$(QUICK) -N -l' -o /dev/null ./cmd/redlock
 	done
 
 # The image is redis:7, or what REDLOCK_REDIS_IMAGE names. If REDLOCK_MASTERS has the URLs of existing masters, only
@@ -148,7 +186,7 @@ servers: $(SERVERS:%=.bin/servers/%/redis-server) ## Test other servers from con
 	@for server in $(SERVERS); do
 		export PATH="$(CURDIR)/.bin/servers/$$server:$$PATH" REDLOCK_REQUIRE_REDIS=1
 		redis-server --version
-		go test -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
+		REDLOCK_LONG=1 go test -vet=off -count=1 $(TESTFLAGS) ./internal/node/redisnode
 		go -C integration test -vet=off -count=1 -parallel=4 $(TESTFLAGS) ./faults ./manual
 	done
 
@@ -219,10 +257,7 @@ cover: ## Run all tests and print the coverage of the whole module (COVERPROFILE
 
 # The source tree of a past commit.
 .bin/releases/%:
-	@git cat-file -e '$*^{commit}' || {
-		echo 'commit $* is missing: use a clone with full history (git fetch --unshallow)' >&2
-		exit 1
-	}
+	@$(call require-commit,$*)
 	mkdir -p $@.tmp
 	git archive $* | tar -x -C $@.tmp
 	mv $@.tmp $@

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build linux
 
 package internal_test
 
@@ -19,6 +19,7 @@ func TestCI_PassesOnlyAfterLastStep(t *testing.T) {
 		{"success", "change", "true", "passed"},
 		{"nightly success", "nightly", "true", "passed"},
 		{"failure", "change", `[ "$1" != test ]`, "FAILED in test (exit 1)"},
+		{"failure in the background", "change", `[ "$1" != lint ]`, "FAILED in lint, cross and model (exit 1)"},
 		{"terminated", "change", `[ "$1" != test ] || kill -TERM $PPID`, "INTERRUPTED in test"},
 		{"terminated in the last step", "nightly", "kill -TERM $PPID", "INTERRUPTED in nightly"},
 	} {

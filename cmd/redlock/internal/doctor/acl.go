@@ -14,9 +14,6 @@ const minimalACL = "ACL SETUSER locker on >PASSWORD ~lock:* ~{*}:redlock:* reset
 	"+pexpire +pttl +hget +hmget +hset +hdel +zadd +zcard +zcount " +
 	"+zrange +zrangebyscore +zrank +zrem +zremrangebyscore +zrevrange +zscore"
 
-// aclPlaceholder stands for the result of aclAdvice in a finding, which does not know the key prefix.
-const aclPlaceholder = "<ACL advice>"
-
 // aclForPrefix returns minimalACL adapted to a key prefix. Without a prefix, only the user knows which keys are locks.
 func aclForPrefix(prefix string) string {
 	keys, channels := "~NAMES ~"+probePrefix+"*", "&"

@@ -1,4 +1,5 @@
-// Package doctor implements redlock doctor.
+// Package doctor implements redlock doctor. It takes a survey of the masters, and applies checks that derive findings
+// from it.
 package doctor
 
 import (
@@ -6,23 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
-	"github.com/redquorum/locks/internal/env"
-	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/redlock"
 )
 
 const doctorLong = `Check the masters for problems that make locks unsafe or slow, and print the impact
-and remedy of each. The checks acquire and release a few temporary locks. Notes are
-informational and do not affect the exit code.
+and remedy of each. The checks acquire, extend and release a few temporary locks. Notes
+are informational and do not affect the exit code.
 
 With --wait, only wait until all masters vote, as between the steps of a rolling restart,
 and check that the next restart would not copy a long lock that was already released.
@@ -33,15 +28,6 @@ Exit codes:
   2   failures: locks are unavailable or mutual exclusion is at risk; with --wait,
       the timeout expired, or a long lock is on only a minority of the masters
   64  invalid command line or master URL`
-
-// The exit codes of redlock doctor.
-const (
-	exitWarnings = 1
-	exitFailures = 2
-)
-
-// probePrefix begins the names of doctor's temporary locks.
-const probePrefix = "redlock-doctor-"
 
 // options are the flags of redlock doctor.
 type options struct {
@@ -66,9 +52,9 @@ func Command() *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.wait > 0 {
-				return o.awaitVoting(cmd.Context(), cmd.OutOrStdout())
+				return o.awaitVoting(cmd.Context(), cmd.OutOrStdout(), newProgress(cmd.ErrOrStderr()))
 			}
-			return o.checkMasters(cmd.Context(), cmd.OutOrStdout())
+			return o.report(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
 	o.RegisterFlags(cmd)
@@ -80,95 +66,22 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-// checkMasters prints all findings and notes. The error carries the exit code of the most severe finding.
-func (o *options) checkMasters(ctx context.Context, out io.Writer) error {
+// report prints all findings. The error carries the greatest severity as its exit code.
+func (o *options) report(ctx context.Context, out io.Writer) error {
 	client, err := o.OpenInspector()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	s := o.Survey(ctx, client)
-	if s.Nodes == nil {
-		return cli.LockError(s.Err, cli.ExitNotAcquired)
+	s, err := takeSurvey(ctx, &o.Config, client)
+	if err != nil {
+		return cli.LockError(err, cli.ExitNotAcquired)
 	}
-	if s.Unused { // no client has been refused yet, so a note describes the first quarantine
-		s.IgnoreQuarantines()
-	}
-	outage := s.Outage()
-	o.probePermissions(ctx, client, s.Nodes)
-	leftovers, _ := o.diagnoseLeftovers(ctx, client, s.Nodes) // the other checks report an unusable master
-	clients := s.Clients()
-	findings := slices.Concat(diagnoseNodes(s), o.diagnoseSettings(s.Nodes), leftovers, diagnoseClients(clients))
-	if outage != nil {
-		findings = append(findings, finding{
-			isFailure:   true,
-			problem:     "too few masters vote",
-			consequence: "No lock can be acquired without a quorum.",
-			advice:      "Resolve the problems reported for each master.",
-		})
-	}
-	worst := o.printFindings(out, findings)
-	o.printNotes(out, s)
-	o.printNamespaces(ctx, out, s.Nodes)
-	printClients(out, clients)
-	if worst > 0 {
-		return &cli.ExitError{Code: worst}
+	worst := printFindings(out, diagnose(s))
+	printClients(out, s.Clients())
+	if worst > note {
+		return &cli.ExitError{Code: int(worst)}
 	}
 	fmt.Fprintf(out, "No problems found. Masters: %d\n", len(s.Nodes))
 	return nil
-}
-
-// printFindings returns the exit code of the most severe finding.
-func (o *options) printFindings(out io.Writer, findings []finding) (worst int) {
-	for _, f := range findings {
-		severity := "warning"
-		worst = max(worst, exitWarnings)
-		if f.isFailure {
-			severity, worst = "FAILURE", exitFailures
-		}
-		if f.advice == aclPlaceholder {
-			f.advice = aclAdvice(o.Prefix)
-		}
-		fmt.Fprintf(out, "%s: %s\n  %s\n  %s\n", severity, cli.Escape(f.problem), f.consequence, f.advice)
-	}
-	return worst
-}
-
-// probePermissions exercises each kind of lock and pub/sub, and records the masters' errors in nodes.
-func (o *options) probePermissions(ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth) {
-	recordError := func(i int, err error) { // only server errors count: a master may just be slower than the quorum
-		if _, fromServer := errors.AsType[redis.Error](err); fromServer && nodes[i].Err == nil {
-			nodes[i].Err = err
-		}
-	}
-	name := probePrefix + uuid.NewString()
-	for _, l := range []redlock.Locker{client.Mutex(name), client.Semaphore(name, 1), client.RWMutex(name).Writer()} {
-		lease, err := l.TryAcquire(ctx)
-		if err == nil {
-			err = lease.Release(ctx)
-		}
-		if failure, ok := errors.AsType[*redlock.Error](err); ok {
-			for i, v := range failure.Votes {
-				recordError(i, v.Err)
-			}
-		}
-	}
-	for i, m := range o.Endpoints {
-		if nodes[i].Err == nil {
-			recordError(i, o.probePubSub(ctx, m))
-		}
-	}
-}
-
-// probePubSub subscribes and publishes, as clients do under contention.
-func (o *options) probePubSub(ctx context.Context, m env.Master) error {
-	channel := node.Channel(o.Prefix, "doctor")
-	client := m.NewClient(o.NodeTimeout)
-	defer func() { _ = client.Close() }()
-	messages := client.Subscribe(ctx, channel)
-	defer func() { _ = messages.Close() }()
-	if _, err := messages.Receive(ctx); err != nil {
-		return err
-	}
-	return client.Publish(ctx, channel, "").Err()
 }

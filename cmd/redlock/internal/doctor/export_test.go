@@ -3,8 +3,8 @@ package doctor
 const (
 	MinimalACL       = minimalACL
 	LatencyThreshold = latencyThreshold
-	ExitWarnings     = exitWarnings
-	ExitFailures     = exitFailures
+	ExitWarnings     = int(warning)
+	ExitFailures     = int(failure)
 )
 
 var ACLForPrefix = aclForPrefix

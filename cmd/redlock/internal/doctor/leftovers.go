@@ -16,11 +16,17 @@ import (
 // maxLeftovers is the number of leftover locks after which doctor stops searching.
 const maxLeftovers = 10
 
-// diagnoseLeftovers returns a warning for each long lock that only a minority of the masters has, such as one that was
-// released while a master was down, and has returned from that master's file. It finds none without the permission.
-func (o *options) diagnoseLeftovers(
-	ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth,
-) (all []finding, err error) {
+// leftover is a holder of a long lock that only a minority of the masters has, such as one that was released while a
+// master was down, and has returned from that master's file.
+type leftover struct {
+	name, holder string
+	nodes        int // that have it
+}
+
+// findLeftovers finds none without the permission.
+func findLeftovers(
+	ctx context.Context, client *redlock.Client, nodes []redlock.NodeHealth, maxTTL time.Duration,
+) (all []leftover, err error) {
 	if len(nodes) == 1 {
 		return nil, nil
 	}
@@ -33,8 +39,8 @@ func (o *options) diagnoseLeftovers(
 			return all, err
 		}
 		for _, h := range lock.Holders {
-			if isLeftover(lock.Nodes, h.ID, o.MaxTTL) {
-				all = append(all, leftoverFinding(lock, h))
+			if isLeftover(lock.Nodes, h.ID, maxTTL) {
+				all = append(all, leftover{lock.Name, h.ID, h.Nodes})
 			}
 		}
 		if len(all) >= maxLeftovers {
@@ -44,13 +50,19 @@ func (o *options) diagnoseLeftovers(
 	return all, nil
 }
 
-func leftoverFinding(lock redlock.LockInfo, h redlock.Holder) finding {
-	return finding{
-		problem:     fmt.Sprintf("the long lock %q is on only %d of %d masters", lock.Name, h.Nodes, len(lock.Nodes)),
-		consequence: "Masters that are restarted or added copy it, and it can then block the name until it expires.",
-		advice: fmt.Sprintf("Once its holder has finished, clear it: redlock release --holder %s -- %s",
-			cli.ShellQuote(h.ID), cli.ShellQuote(lock.Name)),
+func checkLeftovers(s *survey) []finding { return describeLeftovers(s.leftovers, len(s.Nodes)) }
+
+func describeLeftovers(leftovers []leftover, masters int) (all []finding) {
+	for _, l := range leftovers {
+		all = append(all, finding{
+			severity:    warning,
+			problem:     fmt.Sprintf("the long lock %q is on only %d of %d masters", l.name, l.nodes, masters),
+			consequence: "Masters that are restarted or added copy it, and it can then block the name until it expires.",
+			advice: fmt.Sprintf("Once its holder has finished, clear it: redlock release --holder %s -- %s",
+				cli.ShellQuote(l.holder), cli.ShellQuote(l.name)),
+		})
 	}
+	return all
 }
 
 // isLeftover reports whether a holder has over maxTTL left somewhere, but cannot have a majority.

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/redlock"
@@ -25,40 +25,53 @@ const (
 	maxNamespaces = 10
 )
 
-// namespaceNote is a format string that takes the list of namespaces.
-const namespaceNote = `note: these masters have also been used with %s
-  Clients exclude each other only if they use the same database and key prefix.
-  If those clients should share locks with this one, give them all the same settings.
-`
+// namespaces are the other databases and key prefixes for which the masters have restart records.
+type namespaces struct {
+	found    []string
+	timedOut bool
+}
 
-// printNamespaces prints a note if the masters have restart records in another database or for another key prefix. It
-// skips what it may not read, and clusters, which have no such records.
-func (o *options) printNamespaces(ctx context.Context, out io.Writer, nodes []redlock.NodeHealth) {
-	ctx, cancel := context.WithTimeout(ctx, max(scanTimeout, o.NodeTimeout))
+func noteNamespaces(s *survey) (all []finding) {
+	names := s.namespaces.found
+	if len(names) > maxNamespaces {
+		names = append(slices.Clip(names[:maxNamespaces]), fmt.Sprintf("and %d more", len(names)-maxNamespaces))
+	}
+	const consequence = "Clients exclude each other only if they use the same database and key prefix."
+	if len(names) > 0 {
+		all = append(all, finding{
+			problem:     "these masters have also been used with " + strings.Join(names, ", "),
+			consequence: consequence,
+			advice:      "If those clients should share locks with this one, give them all the same settings.",
+		})
+	}
+	if s.namespaces.timedOut {
+		all = append(all, finding{
+			problem:     "the search for other databases and key prefixes ran out of time, so it may have missed some",
+			consequence: consequence,
+			advice:      "To search for longer, raise --node-timeout.",
+		})
+	}
+	return all
+}
+
+// findNamespaces skips what it may not read, and clusters, which have no restart records.
+func findNamespaces(ctx context.Context, config *cli.Config, nodes []redlock.NodeHealth) namespaces {
+	ctx, cancel := context.WithTimeout(ctx, max(scanTimeout, config.NodeTimeout))
 	defer cancel()
-	found := make([][]string, len(o.Endpoints))
+	found := make([][]string, len(config.Endpoints))
 	var searches sync.WaitGroup
-	for i, m := range o.Endpoints {
+	for i, m := range config.Endpoints {
 		if nodes[i].Err == nil && m.Cluster == nil {
-			searches.Go(func() { found[i] = o.otherNamespaces(ctx, m) })
+			searches.Go(func() { found[i] = otherNamespaces(ctx, config, m) })
 		}
 	}
 	searches.Wait()
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(found...))))
-	if len(all) > maxNamespaces {
-		all = append(all[:maxNamespaces], fmt.Sprintf("and %d more", len(all)-maxNamespaces))
-	}
-	if len(all) > 0 {
-		fmt.Fprintf(out, namespaceNote, strings.Join(all, ", "))
-	}
-	if ctx.Err() != nil {
-		fmt.Fprintln(out, "note: the search for other databases and key prefixes ran out of time, so it may have missed some")
-	}
+	return namespaces{slices.Compact(slices.Sorted(slices.Values(slices.Concat(found...)))), ctx.Err() != nil}
 }
 
-// otherNamespaces describes the restart records on m, except the one that o selects.
-func (o *options) otherNamespaces(ctx context.Context, m env.Master) (found []string) {
-	client, _ := m.NewClient(o.NodeTimeout).(*redis.Client) // as m is no cluster
+// otherNamespaces describes the restart records on m, except the one that config selects.
+func otherNamespaces(ctx context.Context, config *cli.Config, m env.Master) (found []string) {
+	client, _ := m.NewClient(config.NodeTimeout).(*redis.Client) // as m is no cluster
 	defer func() { _ = client.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })() // go-redis does not interrupt a read
 	conn := client.Conn()
@@ -70,7 +83,7 @@ func (o *options) otherNamespaces(ctx context.Context, m env.Master) (found []st
 		}
 		for keys := conn.Scan(ctx, 0, node.RecordPattern, 1000).Iterator(); keys.Next(ctx); {
 			prefix, ok := node.ParseRecordKey(keys.Val())
-			if ok && (db != m.DB() || keys.Val() != node.RecordKey(o.Prefix)) {
+			if ok && (db != m.DB() || keys.Val() != node.RecordKey(config.Prefix)) {
 				found = append(found, fmt.Sprintf("%s in database %d", describePrefix(prefix), db))
 			}
 		}

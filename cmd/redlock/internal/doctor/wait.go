@@ -22,7 +22,7 @@ const noGuardNote = `note: these settings do not turn the restart guard on, so d
   If your clients use the guard, add --restart-guard on and their --max-ttl. Otherwise add --restart-guard off.`
 
 // awaitVoting blocks until all masters vote, and fails if a further restart would spread a leftover lock.
-func (o *options) awaitVoting(ctx context.Context, out io.Writer) error {
+func (o *options) awaitVoting(ctx context.Context, out io.Writer, progress *progress) error {
 	client, err := o.openWaitClient()
 	if err != nil {
 		return err
@@ -33,23 +33,23 @@ func (o *options) awaitVoting(ctx context.Context, out io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()
-	return o.pollVoting(ctx, out, func() ([]finding, error) { return o.checkVoting(ctx, client) })
+	return o.pollVoting(ctx, out, progress, func() ([]leftover, error) { return o.checkVoting(ctx, client) })
 }
 
 // pollVoting repeats check until it finds no problem, it finds the same leftover twice, or ctx is done.
-func (o *options) pollVoting(ctx context.Context, out io.Writer, check func() ([]finding, error)) error {
-	var suspects []finding
+func (o *options) pollVoting(ctx context.Context, out io.Writer, progress *progress, check func() ([]leftover, error)) error {
+	var suspects []leftover
 	var problem error
 	for {
 		leftovers, err := check()
+		progress.show(err)
 		switch {
 		case err == nil && len(leftovers) == 0:
 			fmt.Fprintln(out, allVote(len(o.Endpoints)))
 			return nil
-		case slices.ContainsFunc(leftovers, func(f finding) bool { return slices.Contains(suspects, f) }):
+		case slices.ContainsFunc(leftovers, func(l leftover) bool { return slices.Contains(suspects, l) }):
 			// Seen twice, it is not merely being acquired or released.
-			o.printFindings(out, leftovers)
-			return &cli.ExitError{Code: exitFailures, Err: errLeftover}
+			return o.failWait(out, progress, leftovers, errLeftover)
 		case ctx.Err() != nil && problem != nil: // an interrupted check knows less than the one before
 		case err == nil:
 			suspects, problem = leftovers, errLeftover
@@ -57,10 +57,15 @@ func (o *options) pollVoting(ctx context.Context, out io.Writer, check func() ([
 			suspects, problem = leftovers, fmt.Errorf("not all masters vote after %v: %w", o.wait, err)
 		}
 		if !await.Sleep(votePollInterval, ctx.Done(), nil) {
-			o.printFindings(out, suspects)
-			return &cli.ExitError{Code: exitFailures, Err: problem}
+			return o.failWait(out, progress, suspects, problem)
 		}
 	}
+}
+
+func (o *options) failWait(out io.Writer, progress *progress, leftovers []leftover, problem error) error {
+	progress.show(nil)
+	printFindings(out, describeLeftovers(leftovers, len(o.Endpoints)))
+	return &cli.ExitError{Code: int(failure), Err: problem}
 }
 
 func allVote(masters int) string {
@@ -82,7 +87,7 @@ func (o *options) openWaitClient() (*redlock.Client, error) {
 }
 
 // checkVoting returns the leftover locks if all masters vote, and otherwise the problem of the first that does not.
-func (o *options) checkVoting(ctx context.Context, client *redlock.Client) ([]finding, error) {
+func (o *options) checkVoting(ctx context.Context, client *redlock.Client) ([]leftover, error) {
 	s := o.Survey(ctx, client)
 	if s.Nodes == nil {
 		return nil, errors.New("no master has answered")
@@ -90,5 +95,5 @@ func (o *options) checkVoting(ctx context.Context, client *redlock.Client) ([]fi
 	if i := slices.IndexFunc(s.Nodes, func(h redlock.NodeHealth) bool { return !h.Votes() }); i >= 0 {
 		return nil, fmt.Errorf("%s: %s", s.Nodes[i].Node, cli.FormatVoting(s.Nodes[i]))
 	}
-	return o.diagnoseLeftovers(ctx, client, s.Nodes)
+	return findLeftovers(ctx, client, s.Nodes, o.MaxTTL)
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/internal/env"
 )
 
 func TestPollVoting(t *testing.T) {
@@ -31,14 +34,14 @@ func TestPollVoting(t *testing.T) {
 				o := &options{wait: time.Minute}
 				ctx, cancel := context.WithTimeout(t.Context(), o.wait)
 				defer cancel()
-				err := o.pollVoting(ctx, io.Discard, func() (leftovers []finding, err error) {
+				err := o.pollVoting(ctx, io.Discard, newProgress(io.Discard), func() (leftovers []leftover, err error) {
 					if len(tt.polls) == 0 {
 						<-ctx.Done()
 						return nil, errors.New("interrupted")
 					}
 					p := tt.polls[0]
 					if tt.polls = tt.polls[1:]; p.leftover != "" {
-						leftovers = []finding{{problem: p.leftover}}
+						leftovers = []leftover{{name: p.leftover}}
 					}
 					return leftovers, p.err
 				})
@@ -46,6 +49,26 @@ func TestPollVoting(t *testing.T) {
 					t.Errorf("got %v, want %q", err, tt.want)
 				}
 			})
+		})
+	}
+}
+
+func TestPollVoting_ShowsProgressOnTerminal(t *testing.T) {
+	for width, want := range map[int]string{
+		0:  "The master votes.\n",
+		30: "Waiting for a vote from a: in\r" + strings.Repeat(" ", 29) + "\rThe master votes.\n",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var screen strings.Builder
+			o := &options{Config: cli.Config{Endpoints: make([]env.Master, 1)}}
+			results := []error{errors.New("a: in 5s"), nil}
+			err := o.pollVoting(t.Context(), &screen, &progress{terminal: &screen, width: width}, func() (_ []leftover, err error) {
+				err, results = results[0], results[1:]
+				return nil, err
+			})
+			if err != nil || screen.String() != want {
+				t.Errorf("width %d: %q, %v", width, screen.String(), err)
+			}
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -12,28 +11,46 @@ import (
 	"github.com/redquorum/locks/internal/roster"
 )
 
-// diagnoseClients returns the findings about the clients that have used locks within the last minute.
-func diagnoseClients(entries []*roster.Entry) (all []finding) {
-	for _, e := range roster.Distinct(entries) {
+// checkClientMasters reports the live clients that do not exclude one with these settings.
+func checkClientMasters(s *survey) (all []finding) {
+	for _, e := range roster.Distinct(s.Clients()) {
 		if e.Mismatch() {
 			all = append(all, finding{
-				isFailure:   true,
+				severity:    failure,
 				problem:     fmt.Sprintf("client %q uses other masters: %s", e.Label, strings.Join(e.Nodes, ",")),
 				consequence: "It and a client with these masters can hold the same lock at once.",
-				advice: "Give all clients the same masters, and add or remove only one per deployment. " +
+				advice: "Give all clients the same masters and databases, and add or remove only one per deployment. " +
 					"Give unrelated services different key prefixes.",
 			})
 		}
 	}
-	isUnguarded := func(e *roster.Entry) bool { return e.Live() && !e.Guarded() }
-	if settings := guardSettings(entries); len(settings) > 1 && slices.ContainsFunc(entries, isUnguarded) {
-		all = append(all, finding{
-			problem:     "the clients disagree on the restart guard: " + strings.Join(settings, ", "),
-			consequence: "After a restart, a client without it can acquire a lock that is still held.",
-			advice:      "Give all clients the same REDLOCK_RESTART_GUARD and REDLOCK_MAX_TTL.",
-		})
-	}
 	return all
+}
+
+func checkClientGuards(s *survey) []finding {
+	settings := guardSettings(s.Clients())
+	if len(settings) < 2 || s.UnguardedClient() == nil {
+		return nil
+	}
+	return []finding{{
+		severity:    warning,
+		problem:     "the clients disagree on the restart guard: " + strings.Join(settings, ", "),
+		consequence: "After a restart, a client without it can acquire a lock that is still held.",
+		advice:      "Give all clients the same REDLOCK_RESTART_GUARD and REDLOCK_MAX_TTL.",
+	}}
+}
+
+// noteMaxTTL is no warning, because the cards do not show whether any lock outlasts the shortest setting.
+func noteMaxTTL(s *survey) []finding {
+	settings := guardSettings(s.Clients())
+	if len(settings) < 2 || s.UnguardedClient() != nil {
+		return nil
+	}
+	return []finding{{
+		problem:     "the clients disagree on WithMaxTTL: " + strings.Join(settings, ", "),
+		consequence: "A restart pauses all of them for the longest, and may not protect a lock that outlasts the shortest.",
+		advice:      "Give all clients the same REDLOCK_MAX_TTL.",
+	}}
 }
 
 // guardSettings describes each setting of the restart guard that a live client has.

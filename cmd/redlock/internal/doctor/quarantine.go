@@ -1,0 +1,76 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/roster"
+	"github.com/redquorum/locks/redlock"
+)
+
+// lagAllowance is how far a quarantine can exceed the WithMaxTTL that started it, because of Sentinel's lag.
+const lagAllowance = 10 * time.Second
+
+// checkQuarantines says when each quarantine ends, and why if that is later than these settings imply.
+func checkQuarantines(s *survey) (all []finding) {
+	for i, h := range s.Nodes {
+		if !isQuarantined(h) {
+			continue
+		}
+		stored := s.Servers[i].Stored
+		f := finding{
+			severity:    warning,
+			problem:     h.Node + " does not vote yet: its quarantine ends within " + cli.FormatDuration(h.Silent),
+			consequence: "It may have lost locks in a restart, flush or failover, so it grants none until they have expired.",
+			advice:      "Nothing needs repair. Do not restart it: that would start the quarantine over.",
+		}
+		if len(s.Nodes) > 1 {
+			f.advice = "Nothing needs repair. Restart no master until redlock doctor --wait 3m succeeds."
+		}
+		_, length := stored.Quarantine()
+		switch {
+		case stored.RunID() != h.ID:
+			f.problem += ", counted from when a client with the restart guard reaches it"
+		case stored.Unresolved() && length > s.config.MaxTTL+lagAllowance:
+			f.consequence = fmt.Sprintf("%s has lengthened it to %v with a greater WithMaxTTL than the %v of these settings.",
+				s.clientWithGreaterMaxTTL(), length, s.config.MaxTTL)
+			f.advice = "To end it safely, see docs/operations.md#ending-a-lengthened-quarantine."
+		case h.Silent > 2*s.config.MaxTTL+lagAllowance:
+			f.advice = "It exceeds twice --max-ttl: see docs/operations.md#restarts."
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+func isQuarantined(h redlock.NodeHealth) bool {
+	return h.Err == nil && h.Role != "slave" && h.Silent > 0
+}
+
+// clientWithGreaterMaxTTL names the client if it can. The cards are often lost together with the locks.
+func (s *survey) clientWithGreaterMaxTTL() string {
+	clients := s.Clients()
+	if i := slices.IndexFunc(clients, func(e *roster.Entry) bool { return e.MaxTTL > s.config.MaxTTL }); i >= 0 {
+		return fmt.Sprintf("Client %q", clients[i].Label)
+	}
+	return "A client"
+}
+
+func checkQuorum(s *survey) []finding {
+	if s.outage == nil {
+		return nil
+	}
+	f := finding{
+		severity:    failure,
+		problem:     "too few masters vote",
+		consequence: "No lock can be acquired without a quorum.",
+		advice:      "Resolve the problems reported for each master.",
+	}
+	if quorum.Majority(s.Nodes, func(h redlock.NodeHealth) bool { return h.Votes() || isQuarantined(h) }) {
+		f.advice = "Locking resumes by itself when the quarantine ends."
+	}
+	return []finding{f}
+}

@@ -1,0 +1,105 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/redlock"
+)
+
+// probePrefix begins the names of doctor's temporary locks.
+const probePrefix = "redlock-doctor-"
+
+// survey is all that the checks know.
+type survey struct {
+	*cli.Survey
+	config *cli.Config
+
+	outage     error           // why no majority votes
+	hasInfo    map[string]bool // the masters that answer INFO, although their scripts cannot use it
+	leftovers  []leftover
+	namespaces namespaces
+}
+
+// takeSurvey examines the masters. It writes only temporary locks and a message on a channel of its own.
+func takeSurvey(ctx context.Context, config *cli.Config, client *redlock.Client) (*survey, error) {
+	s := &survey{Survey: config.Survey(ctx, client), config: config, hasInfo: map[string]bool{}}
+	if s.Nodes == nil {
+		return nil, s.Err
+	}
+	if s.Unused { // no client has been refused yet, so a note describes the first quarantine
+		s.IgnoreQuarantines()
+	}
+	s.outage = s.Outage()
+	s.probeLocks(ctx, client)
+	for i, m := range config.Endpoints {
+		if s.Nodes[i].Err == nil {
+			s.probeCommands(ctx, i, m)
+		}
+	}
+	s.leftovers, _ = findLeftovers(ctx, client, s.Nodes, config.MaxTTL) // checkMasters reports an unusable master
+	s.namespaces = findNamespaces(ctx, config, s.Nodes)
+	s.Clients()
+	return s, nil
+}
+
+// probeLocks acquires, extends and releases each kind of lock.
+func (s *survey) probeLocks(ctx context.Context, client *redlock.Client) {
+	record := func(err error) {
+		if failed, ok := errors.AsType[*redlock.Error](err); ok {
+			for i, v := range failed.Votes {
+				s.recordError(i, v.Err)
+			}
+		}
+	}
+	name := probePrefix + uuid.NewString()
+	for _, l := range []redlock.Locker{client.Mutex(name), client.Semaphore(name, 1), client.RWMutex(name).Writer()} {
+		lease, err := l.TryAcquire(ctx)
+		record(err)
+		if err == nil {
+			record(extend(ctx, lease, s.config.NodeTimeout))
+			record(lease.Release(ctx))
+		}
+	}
+}
+
+// extend extends a lease, without retrying for its whole TTL.
+func extend(ctx context.Context, lease *redlock.Lease, nodeTimeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second+nodeTimeout)
+	defer cancel()
+	return lease.Extend(ctx, lease.Validity())
+}
+
+// probeCommands tries the commands that are not part of a script on master i.
+func (s *survey) probeCommands(ctx context.Context, i int, m env.Master) {
+	client := m.NewClient(s.config.NodeTimeout)
+	defer func() { _ = client.Close() }()
+	s.recordError(i, probePubSub(ctx, client, node.Channel(s.config.Prefix, "doctor")))
+	if isAnonymous(s.Nodes[i]) {
+		s.hasInfo[s.Nodes[i].Node] = client.Info(ctx, "server").Err() == nil
+	}
+}
+
+// probePubSub subscribes and publishes, as clients do under contention.
+func probePubSub(ctx context.Context, client redis.UniversalClient, channel string) error {
+	messages := client.Subscribe(ctx, channel)
+	defer func() { _ = messages.Close() }()
+	if _, err := messages.Receive(ctx); err != nil {
+		return err
+	}
+	return client.Publish(ctx, channel, "").Err()
+}
+
+// recordError keeps the first error reply of master i. A timeout does not count: it may just be slower than the quorum.
+func (s *survey) recordError(i int, err error) {
+	if _, fromServer := errors.AsType[redis.Error](err); fromServer && s.Nodes[i].Err == nil {
+		s.Nodes[i].Err = err
+	}
+}

@@ -23,6 +23,7 @@ package redisguard
 
 import (
 	"context"
+	"crypto/fips140"
 	_ "embed"
 	"fmt"
 	"strconv"
@@ -37,7 +38,10 @@ import (
 //go:embed guard.lua
 var guardSource string
 
-var guardScript = redis.NewScript(guardSource)
+var guardScript = func() (s *redis.Script) {
+	fips140.WithoutEnforcement(func() { s = redis.NewScript(guardSource) }) // SHA-1 only names the script
+	return s
+}()
 
 // tokenInfix separates the hash tag from the name in a token key.
 const tokenInfix = ":fencing:"

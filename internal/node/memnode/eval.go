@@ -32,6 +32,8 @@ func newInterpreter() *interpreter {
 		in.state.Call(0, 0)
 	}
 	in.state.SetField(in.state.GetGlobal("string"), "format", in.state.NewFunction(format))
+	in.state.SetField(in.state.GetGlobal("math"), "max", in.state.NewFunction(extremum(math.Max)))
+	in.state.SetField(in.state.GetGlobal("math"), "min", in.state.NewFunction(extremum(math.Min)))
 	redis := in.state.NewTable()
 	call := in.state.NewFunction(in.call)
 	redis.RawSetString("call", call)
@@ -122,6 +124,20 @@ func format(state *lua.LState) int {
 	}
 	state.Push(lua.LString(out))
 	return 1
+}
+
+// extremum implements math.max or math.min. It rejects numeric strings, which Redis converts but servers with Lua 5.4
+// do not.
+func extremum(pick func(a, b float64) float64) lua.LGFunction {
+	return func(state *lua.LState) int {
+		result := state.CheckNumber(1)
+		for i := 1; i <= state.GetTop(); i++ {
+			state.CheckType(i, lua.LTNumber)
+			result = lua.LNumber(pick(float64(result), float64(state.CheckNumber(i))))
+		}
+		state.Push(result)
+		return 1
+	}
 }
 
 // keysOf returns the arguments of a command that are keys.

@@ -17,6 +17,6 @@ local function storeHorizon(key, ends, longest) redis.call('SET', key, string.fo
 local function extendHorizon(key, value, now, lifetime)
   local ends, longest = parseHorizon(value, now)
   if ends < now + lifetime or longest < tonumber(lifetime) then
-    storeHorizon(key, math.max(ends, now + lifetime + HORIZON_SLACK), math.max(longest, lifetime))
+    storeHorizon(key, math.max(ends, now + lifetime + HORIZON_SLACK), math.max(longest, tonumber(lifetime)))
   end
 end

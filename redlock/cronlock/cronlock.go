@@ -55,6 +55,7 @@ type Locker[L unlocker] struct {
 	mu       sync.Mutex
 	lastJob  map[string]context.Context // most recent caller, by function name
 	warnOnce sync.Once
+	failures failureLog
 }
 
 // NewLocker returns a [Locker] whose mutexes use client and opts. Leases are renewed automatically by default.
@@ -69,9 +70,11 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 // Lock acquires the mutex named key. gocron calls it before each run and skips the run on error. The errors are those
 // of [redlock.Mutex.TryAcquire], or of [redlock.Mutex.Acquire] if l.Wait is set.
 //
-// If jobs contend because they are named after the same function, the error says so. Since gocron reports errors only
-// to listeners, the first such error is also logged to [slog.Default].
+// gocron reports errors only to listeners, so Lock also logs to [slog.Default] when a job starts to be skipped for
+// another reason than a holder or a shutdown. It also logs once if jobs contend because they are named after the same
+// function.
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
+	defer func() { l.failures.record(key, err) }()
 	if _, ok := any(leaseUnlocker{}).(L); !ok {
 		return lock, fmt.Errorf("cronlock: a Locker of %T does not work: write NewLocker[gocron.Lock]", lock)
 	}
@@ -115,8 +118,9 @@ type leaseUnlocker struct{ lease *redlock.Lease }
 // Unlock releases the lock, even if ctx is done.
 func (h leaseUnlocker) Unlock(ctx context.Context) error { return h.lease.Release(ctx) }
 
-// SkipIfHeld returns a cron.JobWrapper for robfig/cron that runs the job under l, or skips the run if l is held. If
-// report is not nil, it receives all other errors, such as an outage or a lost lease.
+// SkipIfHeld returns a cron.JobWrapper for robfig/cron that runs the job under l, or skips the run if l is held. All
+// other errors, such as an outage or a lost lease, go to report. One that matches [redlock.ErrNotReleased] means that
+// the job has run. If report is nil, the first of a series of skipped runs is logged to [slog.Default].
 //
 // J must be cron.Job or an equivalent interface; otherwise the wrapper panics.
 func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
@@ -140,12 +144,20 @@ type runFunc func(fn func(ctx context.Context) error) error
 // newWrapper returns a job wrapper that runs jobs through run.
 func newWrapper[J interface{ Run() }](report func(err error), run runFunc) func(J) J {
 	return func(j J) J {
+		var failures failureLog
 		locked := any(funcJob(func() {
+			ran := false
 			err := run(func(context.Context) error {
+				ran = true
 				j.Run()
 				return nil
 			})
-			if err != nil && report != nil {
+			switch {
+			case report == nil && ran:
+				failures.record("", nil)
+			case report == nil:
+				failures.record("", err)
+			case err != nil:
 				report(err)
 			}
 		}))

@@ -1,0 +1,77 @@
+package cronlock_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/redlock/cronlock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+// captureLog returns a function that checks how many lines slog.Default has received with a text.
+func captureLog(t *testing.T) func(lines int, text string) {
+	var log strings.Builder
+	previous := slog.Default()
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	t.Cleanup(func() { slog.SetDefault(previous) })
+	return func(lines int, text string) {
+		t.Helper()
+		if strings.Count(log.String(), "\n") != lines || !strings.Contains(log.String(), text) {
+			t.Errorf("want %d lines with %q:\n%s", lines, text, log.String())
+		}
+		log.Reset()
+	}
+}
+
+func TestLocker_LogsWhyJobIsSkipped(t *testing.T) {
+	wantLog := captureLog(t)
+	synctest.Test(t, func(t *testing.T) {
+		f := fakelock.New(t, fakelock.WithNodes(1))
+		locker := cronlock.NewLocker[gocronLock](f.Client())
+		tick := func(ctx context.Context, job string) {
+			for range 2 {
+				if lock, err := locker.Lock(ctx, job); err == nil {
+					_ = lock.Unlock(ctx)
+				}
+			}
+		}
+		tick(t.Context(), strings.Repeat("a", 600))
+		wantLog(1, "512")
+		for range 2 {
+			f.Node(0).Stop()
+			tick(t.Context(), "report")
+			f.Node(0).Start()
+			tick(t.Context(), "report")
+			wantLog(1, "no quorum")
+		}
+
+		lock, _ := locker.Lock(t.Context(), "report")
+		tick(t.Context(), "report")
+		_ = lock.Unlock(t.Context())
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		tick(stopped, "report")
+		_ = f.Client().Close()
+		tick(t.Context(), "report")
+		wantLog(0, "")
+	})
+}
+
+func TestJobWrapper_LogsWithoutReport(t *testing.T) {
+	wantLog := captureLog(t)
+	synctest.Test(t, func(t *testing.T) {
+		f := fakelock.New(t, fakelock.WithNodes(1))
+		invalid := f.Client().Mutex("report", redlock.WithMinHold(60))
+		job := cronlock.SkipIfHeld[cronJob](invalid, nil)(jobFunc(func() {}))
+		job.Run()
+		job.Run()
+		wantLog(1, "WithMinHold")
+		cronlock.SkipIfHeld[cronJob](invalid, func(error) {})(jobFunc(func() {})).Run()
+		cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), nil)(jobFunc(f.Node(0).Stop)).Run() // only the release fails
+		wantLog(0, "")
+	})
+}

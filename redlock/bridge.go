@@ -45,6 +45,17 @@ func (internals) WithRoster(on bool) ClientOption {
 	return clientOption(func(c *clientConfig) { c.unlisted = !on })
 }
 
+func (internals) WithoutIdleChecks() ClientOption {
+	return clientOption(func(c *clientConfig) { c.passive = true })
+}
+
+func (internals) Quarantines(c *Client) []time.Duration {
+	if c.isZero() {
+		return nil
+	}
+	return c.health.Quarantines()
+}
+
 func (internals) Probe(ctx context.Context, c *Client) ([]NodeHealth, []*node.Server, error) {
 	return c.probe(ctx, true)
 }

@@ -33,6 +33,11 @@ var (
 	// wrong password and missing ACL permissions.
 	ErrNoQuorum = errors.New("no quorum")
 
+	// ErrNotReleased means that the function of [Do] or a similar call returned nil under a valid lease, and only the
+	// release failed. The work is done and must not be retried; the lock expires by itself. The error also matches
+	// [ErrNoQuorum], so test for ErrNotReleased first.
+	ErrNotReleased = errors.New("the function succeeded, and only the release failed")
+
 	// ErrLeaseLost means that the lease ended before it was released: it expired, reached [WithMaxHold], or a majority
 	// of the masters no longer has the lock.
 	ErrLeaseLost = errors.New("lease lost")
@@ -75,7 +80,7 @@ var (
 	ErrInvalidName = fmt.Errorf("%w name", ErrInvalid)
 )
 
-// errPermanent marks an acquire that the masters have rejected for its name, or with errors such as a wrong password
+// errPermanent marks a call that the masters have rejected for its name, or with errors such as a wrong password
 // before the client ever had a quorum.
 var errPermanent = errors.New("trying again cannot help")
 
@@ -258,15 +263,18 @@ func isHeld(err error) bool {
 }
 
 // unrelated returns an error from elsewhere, such as a guard or the cause of a context, for use as a cause. If that
-// matches ErrHeld, it is about another lock.
-func unrelated(err error) error {
-	if errors.Is(err, ErrHeld) {
-		return maskedError{err, ErrHeld}
+// matches ErrHeld or ErrNotReleased, it is about another lock.
+func unrelated(err error) error { return without(without(err, ErrHeld), ErrNotReleased) }
+
+// without returns an error that matches all that err does, except for target.
+func without(err, target error) error {
+	if errors.Is(err, target) {
+		return maskedError{err, target}
 	}
 	return err
 }
 
-// maskedError matches all that err does, except for one target.
+// maskedError is the result of without.
 type maskedError struct{ err, except error }
 
 func (e maskedError) Error() string { return e.err.Error() }

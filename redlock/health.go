@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/internal/quorum"
@@ -52,6 +53,38 @@ func (c *Client) Health(ctx context.Context) ([]NodeHealth, error) {
 	return all, err
 }
 
+// readyPollInterval is the time between the probes of WaitReady. A quarantine can end before its announced time.
+const readyPollInterval = 250 * time.Millisecond
+
+// WaitReady blocks until a majority of the masters votes, so that locks are available. It acquires no lock.
+//
+// Call it before [TryDo] or TryAcquire in a process that starts for a job. A quarantine begins only when a client finds
+// that a master has restarted, so such a process would otherwise get [ErrNoQuorum] even hours after the restart; see
+// [WithRestartGuard].
+//
+// WaitReady also waits through an outage, so give ctx a deadline; a quarantine lasts at most about twice [WithMaxTTL].
+// If ctx is done first, the error matches the context's error and, if a probe has failed, ErrNoQuorum. If the masters
+// reject the credentials or permissions of a client that has never had a quorum, it fails at once with ErrNoQuorum. If
+// the client is closed, the error matches [ErrClosed].
+func (c *Client) WaitReady(ctx context.Context) error {
+	var outage *Error // the result of the last complete probe
+	for {
+		_, _, err := c.probe(ctx, false)
+		e, failed := errors.AsType[*Error](withOp(err, "wait ready"))
+		switch {
+		case !failed:
+			return nil
+		case ctx.Err() != nil && outage != nil:
+			outage.causes = append(causesOf(ctx), ErrNoQuorum)
+			return outage
+		case ctx.Err() != nil || !errors.Is(e, ErrNoQuorum) || errors.Is(e, errPermanent):
+			return e
+		}
+		outage = e
+		await.Sleep(readyPollInterval, ctx.Done(), c.closed) // the next probe reports both
+	}
+}
+
 // probe is Health without the search for mismatches, and also returns the masters' replies. If readOnly is set, a
 // missing permission to write is no failure, as it says nothing about the masters.
 func (c *Client) probe(ctx context.Context, readOnly bool) (all []NodeHealth, servers []*node.Server, err error) {
@@ -69,7 +102,8 @@ func (c *Client) probe(ctx context.Context, readOnly bool) (all []NodeHealth, se
 		guard = node.NewRestartGuard(c.config.prefix, c.config.maxTTL, c.config.failoverLag)
 	}
 	var votes []NodeVote
-	for i, r := range c.engine.Probe(ctx, guard) {
+	reports := c.engine.Probe(ctx, guard)
+	for i, r := range reports {
 		if readOnly && r.Server != nil && redisnode.FaultOf(r.Err) == redisnode.NoPermission {
 			r.Err = nil
 		}
@@ -84,7 +118,11 @@ func (c *Client) probe(ctx context.Context, readOnly bool) (all []NodeHealth, se
 	if quorum.Majority(votes, func(v NodeVote) bool { return v.Vote == VoteGranted }) {
 		return all, servers, nil
 	}
-	return all, servers, &Error{Op: "health", Votes: votes, causes: append(causesOf(ctx), ErrNoQuorum)}
+	causes := append(causesOf(ctx), ErrNoQuorum)
+	if !c.engine.HadQuorum() && !quorum.Majority(reports, func(r quorum.Report) bool { return !r.Permanent }) {
+		causes = append(causes, errPermanent)
+	}
+	return all, servers, &Error{Op: "health", Votes: votes, causes: causes}
 }
 
 // describe adds the name of n and the findings of its handshake.

@@ -2,10 +2,8 @@ package redlock
 
 import (
 	"cmp"
-	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -74,7 +72,8 @@ func Open(urls []string, opts ...ClientOption) (*Client, error) {
 // the masters' addresses, separated by commas or white space. The other variables are optional; see docs/operations.md.
 // Options take precedence over the environment.
 //
-// Values are trimmed, and an empty value counts as unset. For keys without a prefix, pass "" to [WithKeyPrefix].
+// Values are trimmed, and an empty value counts as unset. For keys without a prefix, set
+// REDLOCK_NO_KEY_PREFIX=true.
 //
 // The error matches [ErrInvalid] if a variable is invalid or ambiguous, such as rediss://a:1,b:2 or a key prefix with a
 // trailing comment, and in the cases listed for Open. It names the variable and never contains a password.
@@ -122,39 +121,6 @@ func open(s *env.Settings, opts []ClientOption) (*Client, error) {
 	return c, nil
 }
 
-// nodeSpec describes how to reach a master.
-type nodeSpec struct {
-	env.Master                       // zero: client is used as it is
-	client     redis.UniversalClient // the user's; nil for a URL
-	addresses  []string              // as far as they are known
-}
-
-func (s nodeSpec) usesSentinel() bool {
-	return s.Sentinel != nil || s.Server != nil && s.Server.Addr == redisnode.FailoverAddr
-}
-
-// isSlotted reports whether the master is or may be a cluster.
-func (s nodeSpec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
-
-// nodeSpecOf describes a user's client, or returns why it is unusable.
-func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
-	if v := reflect.ValueOf(c); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
-		return nodeSpec{}, "the client is nil"
-	}
-	switch c := c.(type) {
-	case *redis.Client:
-		s = nodeSpec{Master: env.Master{Server: c.Options()}, client: c}
-		if !s.usesSentinel() {
-			s.addresses = s.Addresses()
-		}
-		return s, ""
-	case *redis.Ring:
-		return nodeSpec{}, "a *redis.Ring spreads keys over several servers; pass a *redis.Client for each master"
-	default:
-		return nodeSpec{client: c}, ""
-	}
-}
-
 // sentinelLag is how long a Sentinel may name a replaced master after another has named the new one. Sentinels tell
 // each other at this interval.
 const sentinelLag = 2 * time.Second
@@ -181,6 +147,7 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 	if slices.ContainsFunc(specs, nodeSpec.usesSentinel) {
 		config.failoverLag = sentinelLag + redisnode.FailoverLag + config.timeout()
 	}
+	config.specs = specs
 	config.setGuard(len(specs), slotted)
 	config.servers = redisnode.ServerRegistry{Guard: config.guard, Prefix: config.prefix, OnUnguarded: config.warnUnguarded}
 	nodes := make([]node.Node, len(specs))
@@ -188,23 +155,6 @@ func connect(op string, config *clientConfig, specs []nodeSpec) (*Client, error)
 		nodes[i] = s.open(i, &config.servers, config.timeout())
 	}
 	return newClient(config, nodes, drift.System{}, slotted), nil
-}
-
-func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
-	switch {
-	case s.Sentinel != nil || s.Cluster != nil:
-		client := s.NewClient(timeout)
-		viaClient, _ := nodeSpecOf(client)
-		n := viaClient.open(i, servers, timeout)
-		n.Own(client)
-		return n
-	case s.isSlotted():
-		return servers.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
-	case s.usesSentinel():
-		return servers.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
-	default:
-		return servers.Open(s.Server.Addr, s.Server, timeout)
-	}
 }
 
 // sameClient reports whether a and b are identical. Values of incomparable types never are.

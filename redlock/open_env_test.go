@@ -18,7 +18,7 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	t.Setenv("REDLOCK_MAX_TTL", "50s")
 	t.Setenv("REDLOCK_NODE_TIMEOUT", "3s")
 	t.Setenv("REDLOCK_KEY_PREFIX", "jobs\n")
-	t.Setenv("REDLOCK_DB", "3")
+	t.Setenv("REDLOCK_LABLE", "web")
 	var log locktest.Log
 	c, err := redlock.OpenEnv(log.Option())
 	locktest.WantErr(t, err, nil)
@@ -37,7 +37,7 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	redistest.Eventually(t, "the long-lock warning is logged", func() bool {
 		return strings.Contains(log.String(), "lasts=51s maxTTL=50s")
 	})
-	if !strings.Contains(log.String(), `the variable \"REDLOCK_DB\" is unknown`) {
+	if !strings.Contains(log.String(), `the variable \"REDLOCK_LABLE\" is unknown`) {
 		t.Errorf("the log does not name the unknown variable: %s", log.String())
 	}
 	locktest.Release(t, l)
@@ -56,6 +56,19 @@ func TestOpenEnv_AppliesVariables(t *testing.T) {
 	defer usual.Close()
 	defer locktest.Release(t, locktest.Acquire(t, usual.Mutex("c")))
 	keyTTL("lock:c")
+
+	t.Setenv("REDLOCK_NO_KEY_PREFIX", "true")
+	bare, err := redlock.OpenEnv()
+	locktest.WantErr(t, err, nil)
+	defer bare.Close()
+	defer locktest.Release(t, locktest.Acquire(t, bare.Mutex("d")))
+	keyTTL("d")
+	for _, values := range [][2]string{{"true", "jobs"}, {"sure", ""}} {
+		t.Setenv("REDLOCK_NO_KEY_PREFIX", values[0])
+		t.Setenv("REDLOCK_KEY_PREFIX", values[1])
+		_, err = redlock.OpenEnv()
+		locktest.WantErr(t, err, redlock.ErrInvalid)
+	}
 }
 
 // After a certificate rotation, the next connection presents the new certificate.

@@ -254,11 +254,11 @@ func TestRestartGuard_DetectsRestartWithIncompleteACL(t *testing.T) {
 	locktest.WantErr(t, err, redlock.ErrNoQuorum)
 }
 
-// anonymousConn hides the server's run_id from scripts.
+// anonymousConn hides the server's run_id from scripts and from INFO.
 type anonymousConn struct{ net.Conn }
 
 func (c anonymousConn) Write(p []byte) (int, error) {
-	return c.Conn.Write([]byte(strings.ReplaceAll(string(p), "'run_id:", "'absent:")))
+	return c.Conn.Write([]byte(strings.NewReplacer("'run_id:", "'absent:", "\nserver\r", "\nmemory\r").Replace(string(p))))
 }
 
 func TestRestartGuard_IdleClientChecksOnlyFewMasters(t *testing.T) {
@@ -272,5 +272,32 @@ func TestRestartGuard_IdleClientChecksOnlyFewMasters(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// noInfoConn makes INFO fail in scripts, and only there.
+type noInfoConn struct{ net.Conn }
+
+func (c noInfoConn) Write(p []byte) (int, error) {
+	return c.Conn.Write([]byte(strings.ReplaceAll(string(p), "'INFO'", "'NONE'")))
+}
+
+func TestRestartGuard_NamesForbiddenInfo(t *testing.T) {
+	t.Parallel()
+	db := redis.NewClient(&redis.Options{
+		Addr: redistest.Start(t, 1)[0].Addr,
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return noInfoConn{conn}, err
+		},
+	})
+	defer db.Close()
+	var log locktest.Log
+	c, err := redlock.New([]*redis.Client{db}, log.Option(), redlock.WithRestartGuard(true), redlock.WithNodeTimeout(3*time.Second))
+	locktest.WantErr(t, err, nil)
+	locktest.WantTry(t, c.Mutex("a"), nil)
+	locktest.WantErr(t, c.Close(), nil)
+	if !strings.Contains(log.String(), "the restart guard is off, because the server does not allow INFO in scripts") {
+		t.Error(log.String())
 	}
 }

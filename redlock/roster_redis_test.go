@@ -145,3 +145,54 @@ func TestRoster_BoundsHostileCards(t *testing.T) {
 		t.Errorf("%d cards remain, want 64", n)
 	}
 }
+
+func TestRoster_ReportsOtherDatabase(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 3)
+	inDB := func(i int, db string) string { return "redis://" + s[i].Addr + "/" + db }
+	service := []string{inDB(0, "2"), inDB(1, "2"), inDB(2, "2")}
+	runBriefly(t, service)
+	if log := runBriefly(t, service); log != "" {
+		t.Errorf("with the same databases: %s", log)
+	}
+	want := fmt.Sprintf("masters=%s/2,%s/2,%s/2 ownMasters=%[1]s,%[2]s,%[3]s/2", s[0].Addr, s[1].Addr, s[2].Addr)
+	if log := runBriefly(t, []string{inDB(0, "0"), inDB(1, "0"), inDB(2, "2")}); !strings.Contains(log, want) {
+		t.Errorf("the log lacks %q: %s", want, log)
+	}
+}
+
+func TestRoster_NamesMastersBehindSentinel(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 1)
+	sentinel, _ := redistest.StartSentinel(t, servers[0])
+	card := func() string { return fmt.Sprint(servers[0].DB.ZRange(t.Context(), rosterKey, 0, -1).Val()) }
+	runBriefly(t, []string{"redis+sentinel://" + sentinel + "?master_name=m0"})
+	if !strings.Contains(card(), `["m0 (Sentinel)"]`) {
+		t.Errorf("from a URL: %s", card())
+	}
+	failover := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m0", SentinelAddrs: []string{sentinel}})
+	defer failover.Close()
+	c, err := redlock.New([]*redis.Client{failover}, redlock.WithNodeTimeout(3*time.Second))
+	locktest.WantErr(t, err, nil)
+	locktest.WantTry(t, c.Mutex("a"), nil)
+	locktest.WantErr(t, c.Close(), nil)
+	if !strings.Contains(card(), `["`+servers[0].Addr+` (Sentinel)"]`) {
+		t.Errorf("from a failover client: %s", card())
+	}
+}
+
+func TestRoster_WarnsOfEvictingMasters(t *testing.T) {
+	t.Parallel()
+	var servers []*redistest.Server
+	for _, settings := range [][2]string{
+		{"64mb", "volatile-lru"}, {"64mb", "noeviction"}, {"0", "allkeys-lru"}, {"64mb", "allkeys-lfu"}, {"0", "noeviction"},
+	} {
+		servers = append(servers, redistest.Start(t, 1, "--maxmemory", settings[0], "--maxmemory-policy", settings[1])...)
+	}
+	log := runBriefly(t, redistest.URLs(servers))
+	for i, s := range servers {
+		if want := i == 0 || i == 3; strings.Contains(log, `noeviction" node=`+s.Addr) != want {
+			t.Errorf("master %d: %s", i, log)
+		}
+	}
+}

@@ -1,11 +1,14 @@
 package redlock
 
 import (
+	"cmp"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/redquorum/locks/internal/dispatch"
 	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/redisnode"
 )
 
@@ -30,6 +33,22 @@ func (c *Client) warnNoPubSub(master int, channel string, err error) {
 		c.config.logs.WarnOnce(dispatch.Availability,
 			"redlock: a master sends no messages, so waiting for locks takes longer; logged once",
 			slog.String("node", c.Nodes()[master]), slog.String("channel", channel), slog.Any("error", err))
+	}
+}
+
+// warnIfEvicting logs once for each master that it may evict keys, given the replies to a [node.Roster].
+func (c *Client) warnIfEvicting(replies []node.Vote) {
+	for i, v := range replies {
+		if v.Server == nil || slices.Contains(c.announcer.evicting, i) {
+			continue
+		}
+		limit, policy := v.Server.Info["maxmemory"], v.Server.Info["maxmemory_policy"]
+		if cmp.Or(limit, "0") != "0" && cmp.Or(policy, "noeviction") != "noeviction" {
+			c.announcer.evicting = append(c.announcer.evicting, i)
+			c.config.logs.Log(dispatch.Advice, slog.LevelWarn,
+				"redlock: a master may evict a held lock when it is full; set its maxmemory-policy to noeviction",
+				slog.String("node", c.Nodes()[i]), slog.String("policy", policy))
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"time"
@@ -23,11 +24,22 @@ func run(ctx context.Context) error {
 	}
 	defer client.Close()
 
+	// If a master has restarted since the last run, its quarantine may begin only now.
+	ready, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	if err := client.WaitReady(ready); err != nil {
+		return err
+	}
+
 	// The lock stays taken for a minute, even if the report takes less. So a host whose clock is behind does not write it
 	// again. The minimum must be shorter than the time between two runs, or runs are skipped.
 	report := client.Mutex("nightly-report", redlock.WithMinHold(time.Minute))
 	ran, err := redlock.TryDo(ctx, report, writeReport)
-	if err == nil && !ran {
+	switch {
+	case errors.Is(err, redlock.ErrNotReleased): // the report is written, so the scheduler must not retry
+		log.Print(err)
+		return nil
+	case err == nil && !ran:
 		fmt.Println("another host writes the report")
 	}
 	return err

@@ -29,6 +29,9 @@ type Internals interface {
 	WithRand(r drift.Rand) redlock.ClientOption
 	// WithRoster sets whether the client stores its card and reports those of others. It is off by default for New.
 	WithRoster(on bool) redlock.ClientOption
+	// WithoutIdleChecks keeps an idle client from checking its masters for a loss of data, so that a test sees only the
+	// calls that it has caused.
+	WithoutIdleChecks() redlock.ClientOption
 	// Probe is [redlock.Client.Health] for an operator, who needs no permission to write. It reads no cards. It also
 	// returns each master's reply, or nil if there is none.
 	Probe(ctx context.Context, c *redlock.Client) ([]redlock.NodeHealth, []*node.Server, error)
@@ -37,6 +40,8 @@ type Internals interface {
 	MinorityLocks(ctx context.Context, c *redlock.Client, indexed []bool) iter.Seq2[redlock.LockInfo, error]
 	// Roster returns the cards on the masters of c, except on those that have an error in health.
 	Roster(ctx context.Context, c *redlock.Client, health []redlock.NodeHealth) []*roster.Entry
+	// Quarantines returns how much longer each master is quarantined, as far as c has seen. It does no I/O.
+	Quarantines(c *redlock.Client) []time.Duration
 	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.
 	IsHeld(err error) bool
 	// Age returns the time that counts against [redlock.WithMaxHold]. It includes the attempt that acquired l.

@@ -5,6 +5,7 @@ package env
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -24,6 +25,7 @@ type Settings struct {
 	// Name returns the flag that overrides a variable, or else the variable itself. It is nil if there are no flags.
 	Name func(variable string) string
 
+	noPrefix    bool // REDLOCK_NO_KEY_PREFIX
 	wasRead     bool // Read was called
 	urlsFromEnv bool // URLs was read from REDLOCK_NODES
 	hasEmptyURL bool // REDLOCK_NODES has an empty entry
@@ -36,6 +38,7 @@ const (
 	RestartGuard = "REDLOCK_RESTART_GUARD"
 	Withheld     = "REDLOCK_WITHHELD" // what redlock run has removed: "nodes", "password"
 	keyPrefix    = "REDLOCK_KEY_PREFIX"
+	NoKeyPrefix  = "REDLOCK_NO_KEY_PREFIX" // an empty REDLOCK_KEY_PREFIX counts as unset, and any other is a prefix
 	tlsCA        = "REDLOCK_TLS_CA"
 	tlsCert      = "REDLOCK_TLS_CERT"
 	tlsKey       = "REDLOCK_TLS_KEY"
@@ -55,6 +58,7 @@ func (s *Settings) variables() []variable {
 		{tlsCert, &s.Cert},
 		{tlsKey, &s.Key},
 		{keyPrefix, &s.Prefix},
+		{NoKeyPrefix, &s.noPrefix},
 		{"REDLOCK_LABEL", &s.Label},
 		{"REDLOCK_TTL", &s.TTL},
 		{"REDLOCK_MAX_TTL", &s.MaxTTL},
@@ -88,6 +92,11 @@ func (s *Settings) Read() error {
 				return fmt.Errorf("%s is %.80q: set it to a duration above 0, such as 10s", v.name, text)
 			}
 			*field = d
+		case *bool:
+			var err error
+			if *field, err = strconv.ParseBool(text); err != nil {
+				return fmt.Errorf("%s is %.80q: set it to true or false", v.name, text)
+			}
 		case *[]string:
 			s.urlsFromEnv = true
 			*field, s.hasEmptyURL = splitList(text)
@@ -96,6 +105,12 @@ func (s *Settings) Read() error {
 				return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
 			}
 		}
+	}
+	if s.noPrefix {
+		if strings.TrimSpace(os.Getenv(keyPrefix)) != "" {
+			return fmt.Errorf("%s contradicts %s: unset one of them", NoKeyPrefix, keyPrefix)
+		}
+		s.Prefix = ""
 	}
 	if len(s.URLs) == 0 && strings.Contains(os.Getenv(Withheld), "nodes") {
 		return fmt.Errorf("no masters: the enclosing redlock run has removed %s: give it --keep-env", Nodes)

@@ -15,6 +15,8 @@ func TestRead_TrimsWhiteSpace(t *testing.T) {
 		switch v.name {
 		case RestartGuard:
 			text = "off"
+		case NoKeyPrefix:
+			text = "false"
 		case Nodes:
 			text = " redis://a, redis://b:1/2 ,,unix:///tmp/s "
 		}

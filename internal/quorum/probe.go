@@ -13,8 +13,9 @@ const bootstrapRounds = 4
 
 // Report is the reply of one node to [Engine.Probe].
 type Report struct {
-	Server     *node.Server // nil if there is no usable reply; then only Err is set
+	Server     *node.Server // nil if there is no usable reply; then only Err and Permanent are set
 	Err        error        // with Server: the node refuses writes
+	Permanent  bool         // as in node.Vote
 	Latency    time.Duration
 	Skew       time.Duration // its clock minus the local clock
 	Quarantine time.Duration // how much longer it does not vote on acquires
@@ -35,7 +36,7 @@ func (e *Engine) Probe(ctx context.Context, guard *node.RestartGuard) []Report {
 	reports := make([]Report, len(votes))
 	for i, v := range votes {
 		r := &reports[i]
-		if r.Server, r.Err = v.Server, v.Err; v.Server == nil {
+		if r.Server, r.Err, r.Permanent = v.Server, v.Err, v.Permanent; v.Server == nil {
 			continue
 		}
 		r.Latency, r.Skew = took[i], v.Server.Time.Sub(began.Add(took[i]/2))

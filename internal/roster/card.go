@@ -13,11 +13,23 @@ import (
 
 // Card describes a configuration. Its stored form is an ID, a space and JSON, to which later releases may add fields.
 type Card struct {
-	Label   string        `json:"label"`   // of the last client that wrote it
-	Version string        `json:"version"` // of this module; empty if unknown
-	MaxTTL  time.Duration `json:"maxTTL"`  // 0: the restart guard is off
-	Nodes   []string      `json:"nodes"`   // the masters, as that client names them
-	Servers [][]string    `json:"servers"` // by node: the result of identities
+	Label   string        `json:"label"`         // of the last client that wrote it
+	Version string        `json:"version"`       // of this module; empty if unknown
+	MaxTTL  time.Duration `json:"maxTTL"`        // 0: the restart guard is off
+	Nodes   []string      `json:"nodes"`         // the masters, as that client names them
+	Servers [][]string    `json:"servers"`       // by node: the result of identities
+	DBs     []int         `json:"dbs,omitempty"` // by node: the database, or UnknownDB; format 4 lacks it
+}
+
+// UnknownDB stands for the database of a master whose client does not reveal it.
+const UnknownDB = -1
+
+// db returns the database of master i, or UnknownDB.
+func (c Card) db(i int) int {
+	if i >= len(c.DBs) {
+		return UnknownDB
+	}
+	return c.DBs[i]
 }
 
 // Encode completes c with the masters' replies to a [node.Roster], and returns its stored form. The result is nil if no
@@ -25,9 +37,9 @@ type Card struct {
 func (c Card) Encode(replies []node.Vote) *node.Card {
 	var stored node.Card
 	var servers []string
-	for _, v := range replies {
+	for i, v := range replies {
 		ids := identities(v.Server)
-		c.Servers, servers = append(c.Servers, ids), append(servers, strings.Join(ids, "/"))
+		c.Servers, servers = append(c.Servers, ids), append(servers, fmt.Sprint(ids, c.db(i)))
 		if v.Server != nil && v.Server.Time.After(stored.Time) {
 			stored.Time = v.Server.Time
 		}

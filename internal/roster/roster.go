@@ -38,8 +38,9 @@ func (e *Entry) Guarded() bool { return e.MaxTTL > 0 }
 // Mismatch reports whether e belongs to a live client that can hold the same lock as the reader.
 func (e *Entry) Mismatch() bool { return e.Disjoint && e.Live() }
 
-// Merge returns the valid cards in the masters' replies to a [node.Roster], newest first.
-func Merge(replies []node.Vote) []*Entry {
+// Merge returns the valid cards in the masters' replies to a [node.Roster], newest first, as the client with the card
+// own sees them.
+func Merge(own Card, replies []node.Vote) []*Entry {
 	var all []*Entry
 	byID := map[string]*Entry{}
 	for i, v := range replies {
@@ -62,7 +63,7 @@ func Merge(replies []node.Vote) []*Entry {
 		}
 	}
 	for _, e := range all {
-		e.Disjoint = !majoritiesIntersect(len(replies), len(e.Servers), e.maxShared(replies))
+		e.Disjoint = !majoritiesIntersect(len(replies), len(e.Servers), e.maxShared(own, replies))
 	}
 	slices.SortStableFunc(all, func(a, b *Entry) int { return cmp.Compare(a.Age, b.Age) })
 	return all
@@ -92,12 +93,9 @@ func Recent(newestFirst []*Entry) []*Entry {
 }
 
 // maxShared returns how many masters the writer of e and the reader have in common, at most.
-func (e *Entry) maxShared(replies []node.Vote) (shared int) {
-	theirs := slices.Concat(e.Servers...)
+func (e *Entry) maxShared(own Card, replies []node.Vote) (shared int) {
 	for i, v := range replies {
-		ids := identities(v.Server)
-		listed := slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(theirs, id) })
-		if listed || ids == nil || slices.Contains(e.FoundOn, i) || minUptime(v.Server) <= e.Age { // it may have restarted
+		if slices.Contains(e.FoundOn, i) || e.mayList(v.Server, own.db(i)) {
 			shared++
 		}
 	}
@@ -107,6 +105,17 @@ func (e *Entry) maxShared(replies []node.Vote) (shared int) {
 		}
 	}
 	return min(shared, len(replies), len(e.Servers))
+}
+
+// mayList reports whether a database of a server can be one of the masters of e.
+func (e *Entry) mayList(s *node.Server, db int) bool {
+	ids := identities(s)
+	for i, theirs := range e.Servers {
+		if slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(theirs, id) }) {
+			return e.db(i) == db || e.db(i) == UnknownDB || db == UnknownDB
+		}
+	}
+	return ids == nil || minUptime(s) <= e.Age // it may have restarted
 }
 
 // minUptime returns how long the server has been running, at least.

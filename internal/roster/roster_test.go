@@ -90,8 +90,27 @@ func TestMerge_DoubtCausesNoMismatch(t *testing.T) {
 	} {
 		replies := repliesOf(c.reader)
 		replies[0].Server.Cards = []node.Card{*cardOf(c.writer)}
-		if all := Merge(replies); len(all) != 1 || all[0].Mismatch() != c.want {
+		if all := Merge(Card{}, replies); len(all) != 1 || all[0].Mismatch() != c.want {
 			t.Errorf("%s read by %s: want one entry with mismatch %t", c.writer, c.reader, c.want)
+		}
+	}
+}
+
+func TestMerge_DatabaseIsPartOfMaster(t *testing.T) {
+	for _, c := range []struct {
+		writer, reader []int
+		want           bool
+	}{
+		{[]int{2, 2, 2}, []int{2, 0, 0}, true},
+		{[]int{2, 2, 2}, []int{2, 2, 0}, true},
+		{[]int{2, 0, 1}, []int{2, 0, 1}, false},
+		{[]int{2, UnknownDB, 2}, []int{2, 0, UnknownDB}, false},
+		{nil, []int{2, 2, 2}, false}, // a card of format 4
+	} {
+		replies := repliesOf("A B C")
+		replies[0].Server.Cards = []node.Card{*Card{Nodes: []string{"a", "b", "c"}, DBs: c.writer}.Encode(replies)}
+		if all := Merge(Card{DBs: c.reader}, replies); len(all) != 1 || all[0].Mismatch() != c.want {
+			t.Errorf("%v read by %v: want one entry with mismatch %t", c.writer, c.reader, c.want)
 		}
 	}
 }
@@ -102,7 +121,7 @@ func TestMerge_NewestCopyCounts(t *testing.T) {
 		card := Card{Label: strconv.Itoa(i), Nodes: []string{"a"}}.Encode(repliesOf("A"))
 		replies[i].Server.Cards = []node.Card{{Text: card.Text, Time: now.Add(-age)}}
 	}
-	if all := Merge(replies); len(all) != 1 || all[0].Label != "1" || all[0].Age != time.Second || len(all[0].FoundOn) != 3 {
+	if all := Merge(Card{}, replies); len(all) != 1 || all[0].Label != "1" || all[0].Age != time.Second || len(all[0].FoundOn) != 3 {
 		t.Errorf("%d entries, the first of which is %+v", len(all), all[0])
 	}
 }
@@ -116,7 +135,7 @@ func TestMerge_SkipsInvalidCards(t *testing.T) {
 	} {
 		replies := repliesOf("A")
 		replies[0].Server.Cards = []node.Card{{Text: text, Time: now}}
-		if got := len(Merge(replies)) == 1; got != valid {
+		if got := len(Merge(Card{}, replies)) == 1; got != valid {
 			t.Errorf("%q: accepted %t, want %t", text, got, valid)
 		}
 	}
@@ -140,7 +159,8 @@ func TestEncode_IDIgnoresOrderNamesAndLabel(t *testing.T) {
 	if idOf(Card{Label: "other", Nodes: []string{"b", "a"}}, "B A") != id {
 		t.Error("one configuration has two IDs")
 	}
-	if idOf(Card{}, "A C") == id || idOf(Card{MaxTTL: 1}, "A B") == id || idOf(Card{Version: "v2"}, "A B") == id {
+	if idOf(Card{}, "A C") == id || idOf(Card{MaxTTL: 1}, "A B") == id || idOf(Card{Version: "v2"}, "A B") == id ||
+		idOf(Card{DBs: []int{0, 2}}, "A B") == idOf(Card{DBs: []int{2, 0}}, "A B") {
 		t.Error("two configurations share an ID")
 	}
 }

@@ -82,7 +82,8 @@ func New(tb testing.TB, opts ...Option) *Fake {
 		f.nodes = append(f.nodes, n)
 		lines[i] = &conn{n.master.Connect(connTimeout), f}
 	}
-	client, err := bridge.Redlock.New(lines, drift.Plain{}, append(c.client, bridge.Redlock.WithCallHook(f.witness))...)
+	c.client = append(c.client, bridge.Redlock.WithCallHook(f.witness), bridge.Redlock.WithoutIdleChecks())
+	client, err := bridge.Redlock.New(lines, drift.Plain{}, c.client...)
 	if err != nil {
 		tb.Fatalf("fakelock: %v", err)
 	}

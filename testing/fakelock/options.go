@@ -16,8 +16,7 @@ func WithNodes(n int) Option { return func(c *config) { c.nodes = n } }
 
 // WithClientOptions adds client options, typically those that production code passes to [redlock.New] or
 // [redlock.Open]. The restart guard and logging are off unless enabled here. With the guard, the masters vote
-// from the start. One that is restarted or wiped is quarantined when the client next calls it. As in production, a
-// client with one or two masters does so periodically, even while it is idle.
+// from the start. One that is restarted or wiped is quarantined when the client next calls it.
 func WithClientOptions(opts ...redlock.ClientOption) Option {
 	return func(c *config) { c.client = append(c.client, opts...) }
 }

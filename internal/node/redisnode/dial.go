@@ -44,6 +44,7 @@ type dialer struct {
 
 	inflight             atomic.Int32 // dials, including abandoned ones that ignore their context
 	resolving, connected atomic.Bool  // progress of the last dialHedged
+	remote               atomic.Value // the address of the last connection, as a string
 }
 
 func newDialer(opt *redis.Options, timeout time.Duration) *dialer {
@@ -87,6 +88,9 @@ func (d *dialer) open(ctx context.Context) (net.Conn, error) {
 	if err := checkDeadlines(conn); err != nil {
 		_ = conn.Close()
 		return nil, err
+	}
+	if addr := conn.RemoteAddr(); addr != nil {
+		d.remote.Store(addr.String())
 	}
 	// With linger 0, closing the connection discards unsent data. The kernel could otherwise deliver an abandoned
 	// operation minutes later.

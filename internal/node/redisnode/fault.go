@@ -53,7 +53,7 @@ func FaultOf(err error) Fault {
 	}
 	for fault, texts := range faultReplies {
 		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(reply.Error(), text) }) {
-			return Fault(fault) //nolint:gosec // an index of the table
+			return Fault(fault)
 		}
 	}
 	return Other

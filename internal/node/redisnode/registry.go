@@ -19,9 +19,10 @@ import (
 
 // Reasons why the restart guard cannot work.
 var (
-	ErrSlots      = errors.New("a master is or may be a cluster, where all keys of a script must be in one hash slot")
-	errInfoDenied = errors.New("this client has no right to use INFO")
-	errNoRunID    = errors.New("the server does not report a run_id in INFO, so its restarts cannot be detected")
+	ErrSlots           = errors.New("a master is or may be a cluster, where all keys of a script must be in one hash slot")
+	errInfoDenied      = errors.New("this client has no right to use INFO")
+	errNoInfoInScripts = errors.New("the server does not allow INFO in scripts, so its restarts cannot be detected")
+	errNoRunID         = errors.New("the server does not report a run_id in INFO, so its restarts cannot be detected")
 )
 
 // ErrSameServer is wrapped by the error of a node whose server already votes through another node.
@@ -92,7 +93,9 @@ func (r *ServerRegistry) activeGuard() *node.RestartGuard {
 
 // reportMissingID finds out why a script could not identify the server. It fails only if the connection does.
 func (r *ServerRegistry) reportMissingID(ctx context.Context, conn *redis.Conn, n *Node) error {
-	switch err := conn.Info(ctx, "server").Err(); {
+	switch info, err := conn.Info(ctx, "server").Result(); {
+	case IsRunID(script.ParseInfo(info)["run_id"]):
+		r.reportUnguarded(n, errNoInfoInScripts)
 	case redis.HasErrorPrefix(err, "NOPERM"):
 		r.reportUnguarded(n, errInfoDenied)
 	case err == nil || isServerError(err):

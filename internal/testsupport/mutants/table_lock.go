@@ -12,7 +12,7 @@ var lockMutants = []mutant{
 		"withValidity(res, x.ttl, x.start)", "withValidity(res, x.ttl, x.claim.engine.clock.Now())",
 		schedules(500)},
 	{"validity: an extension shortens the TTL", lua + "mutex/extend.lua",
-		"math.max(remaining[i], ttl)", "ttl",
+		"math.max(remaining[i], tonumber(ttl))", "ttl",
 		test(redlock, "TestExtend_ShorterTTLKeepsKeyExpiry")},
 
 	{"quorum: a minority suffices", quorum + "tally.go",

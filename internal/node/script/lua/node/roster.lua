@@ -21,7 +21,7 @@ if card then
       redis.call('ZREM', roster, other)
     end
   end
-  redis.call('ZADD', roster, string.format('%.0f', math.min(now, cardTime)), card)
+  redis.call('ZADD', roster, string.format('%.0f', math.min(now, tonumber(cardTime))), card)
   redis.call('PEXPIRE', roster, tostring(ROSTER_TTL))
   redis.call('ZREMRANGEBYSCORE', roster, '-inf', string.format('%.0f', oldest))
   redis.call('ZREMRANGEBYSCORE', roster, string.format('%.0f', newest), '+inf') -- the clock was set back
@@ -35,7 +35,7 @@ local function info(section)
   return type(text) == 'string' and text or ''
 end
 
-local reply = {now, info('server') .. info('replication')}
+local reply = {now, info('server') .. info('replication') .. info('memory')}
 local cards = redis.call('ZRANGE', roster, -ROSTER_SIZE, -1, 'WITHSCORES')
 for i = 1, #cards, 2 do
   local time = tonumber(cards[i + 1]) or 0

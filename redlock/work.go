@@ -1,0 +1,100 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// runResult is the result of running a function under a lock.
+type runResult struct {
+	ran      bool
+	returned error // by the function
+	lockErr  error // of the release or, if the function did not run, of the acquire
+}
+
+func acquireAndRun(ctx context.Context, l Locker, fn func(ctx context.Context) error) runResult {
+	lease, err := l.Acquire(ctx)
+	if err != nil {
+		return runResult{lockErr: err}
+	}
+	return runUnderLease(ctx, lease, fn)
+}
+
+// runUnderLease runs fn and releases the lease. It skips fn if the lease has already ended.
+func runUnderLease(ctx context.Context, lease *Lease, fn func(ctx context.Context) error) (r runResult) {
+	lease = lease.orNone() // a third-party Locker may return nil
+	scope := newScope(ctx, lease)
+	scope.goroutine = goroutineID()
+	fnCtx, stop := context.WithCancelCause(scope)
+	returned, err := lease.beginWork(stop)
+	if err != nil {
+		stop(nil)
+		return runResult{lockErr: err}
+	}
+	defer returned()
+	defer func() { // also if fn panics
+		stop(nil) // cancel goroutines that fn left running before the lock changes hands
+		r.lockErr = lease.Release(ctx)
+	}()
+	return runResult{ran: true, returned: fn(fnCtx)}
+}
+
+// combined returns the error for the caller. An ErrNotReleased in either part is about another lock.
+func (r runResult) combined() error {
+	returned, lockErr := without(r.returned, ErrNotReleased), without(r.lockErr, ErrNotReleased)
+	switch {
+	case !r.ran:
+		return lockErr
+	case lockErr == nil, errors.Is(lockErr, ErrReleased): // the function has released the lock itself
+		return returned
+	case returned == nil:
+		return markNotReleased(lockErr)
+	case !errors.Is(lockErr, ErrLeaseLost):
+		return errors.Join(returned, lockErr)
+	case errors.Is(returned, ErrLeaseLost): // the function knows of the loss
+		return returned
+	default:
+		// The loss has canceled the function. Callers that ignore cancellation must still see the loss.
+		return fmt.Errorf("%w; the function returned: %w", lockErr, without(returned, context.Canceled))
+	}
+}
+
+// markNotReleased adds ErrNotReleased to the error of a release that has failed although the lease was valid.
+func markNotReleased(released error) error {
+	e, ok := errors.AsType[*Error](released)
+	if !ok || !slices.Contains(e.causes, ErrNoQuorum) || errors.Is(e, ErrLeaseLost) {
+		return released
+	}
+	marked := *e
+	marked.causes = append([]error{ErrNotReleased}, e.causes...)
+	return &marked
+}
+
+// beginWork records that a function runs under the lease until returned is called, and starts renewal unless the
+// options decide otherwise. stop is called when the lease ends. After an error the function must not run.
+func (l *Lease) beginWork(stop context.CancelCauseFunc) (returned func(), err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.endErr != nil {
+		return nil, l.endedErrorLocked("do")
+	}
+	if l.client.isClosed() { // Shutdown may already be releasing the lease as one without a function
+		return nil, &Error{Op: "do", Name: l.spec.name, causes: []error{ErrClosed}}
+	}
+	if l.spec.config.autoExtend == nil {
+		l.startRenewing()
+	}
+	end, working := l.cancel, make(chan struct{})
+	l.cancel = func(cause error) {
+		end(cause)
+		stop(cause)
+	}
+	l.workDone = working
+	l.client.pending.add(l)
+	return func() {
+		l.client.pending.remove(l)
+		close(working)
+	}, nil
+}

@@ -45,8 +45,11 @@ func (c *Config) RegisterFlags(cmd *cobra.Command) {
 	c.MaxTTL = time.Minute // unless the flag or the variable is set
 	c.Name = func(variable string) string {
 		name := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(variable, "REDLOCK_")), "_", "-")
-		if variable == env.Nodes {
+		switch variable {
+		case env.Nodes:
 			name = "node"
+		case env.NoKeyPrefix:
+			name = "key-prefix"
 		}
 		if flag := flags.Lookup(name); flag != nil && (flag.Changed || strings.TrimSpace(os.Getenv(variable)) == "") {
 			return "--" + name
@@ -78,6 +81,12 @@ func (c *Config) Load() error {
 func (c *Config) WantsRestartGuard() bool {
 	return c.RestartGuard == env.On || c.RestartGuard == env.Auto && len(c.URLs) >= 3
 }
+
+// LagAllowance is how far a quarantine can exceed what WithMaxTTL implies, because of Sentinel's lag and slow rounds.
+func (c *Config) LagAllowance() time.Duration { return 10*time.Second + c.NodeTimeout }
+
+// LongestQuarantine returns how long a quarantine lasts at most, if all clients have these settings.
+func (c *Config) LongestQuarantine() time.Duration { return 2*c.MaxTTL + c.LagAllowance() }
 
 // OpenInspector opens a client without the restart guard, so that the masters never record a --max-ttl that differs
 // from the services'. Unless the guard is explicitly off, the client still reports quarantines: see Survey.
@@ -137,6 +146,7 @@ Client settings can also come from the environment: --key-prefix from
 REDLOCK_KEY_PREFIX, --tls-ca from REDLOCK_TLS_CA, and so on. Flags take precedence.
 REDLOCK_NODES lists the masters, separated by commas or white space. REDLOCK_USER
 and REDLOCK_PASSWORD apply to masters whose URL has no password.
+REDLOCK_NO_KEY_PREFIX=true stands for --key-prefix "".
 
 Master addresses (for TLS, replace redis with rediss):
   host:port

@@ -3,16 +3,12 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/internal/roster"
 	"github.com/redquorum/locks/redlock"
 )
-
-// lagAllowance is how far a quarantine can exceed the WithMaxTTL that started it, because of Sentinel's lag.
-const lagAllowance = 10 * time.Second
 
 // checkQuarantines says when each quarantine ends, and why if that is later than these settings imply.
 func checkQuarantines(s *survey) (all []finding) {
@@ -34,11 +30,11 @@ func checkQuarantines(s *survey) (all []finding) {
 		switch {
 		case stored.RunID() != h.ID:
 			f.problem += ", counted from when a client with the restart guard reaches it"
-		case stored.Unresolved() && length > s.config.MaxTTL+lagAllowance:
+		case stored.Unresolved() && length > s.config.MaxTTL+s.config.LagAllowance():
 			f.consequence = fmt.Sprintf("%s has lengthened it to %v with a greater WithMaxTTL than the %v of these settings.",
 				s.clientWithGreaterMaxTTL(), length, s.config.MaxTTL)
 			f.advice = "To end it safely, see docs/operations.md#ending-a-lengthened-quarantine."
-		case h.Silent > 2*s.config.MaxTTL+lagAllowance:
+		case h.Silent > s.config.LongestQuarantine():
 			f.advice = "It exceeds twice --max-ttl: see docs/operations.md#restarts."
 		}
 		all = append(all, f)

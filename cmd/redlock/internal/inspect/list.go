@@ -83,7 +83,7 @@ func (o *listOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 	for i := range found {
 		locks[i] = lockStatus{kind: string(found[i].Kind), Status: &found[i].Status}
 	}
-	return errors.Join(writeLocks(stdout, locks, o.asJSON), err)
+	return errors.Join(writeLocks(stdout, locks, o.asJSON, o.Prefix), err)
 }
 
 // listHint returns a pointer to redlock list if the name of a free lock looks like a key or a pattern, otherwise nil.

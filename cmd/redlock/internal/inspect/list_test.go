@@ -19,7 +19,7 @@ func TestList_TableAndJSON(t *testing.T) {
 	clitest.MustAcquire(t, client.Semaphore("render", 2))
 	sh.Expect(0, `^LOCK .*\norder:1 mutex held web-3 3/3 .*\nrender semaphore held web-3 3/3 .*\n$`, "list")
 	sh.Expect(0, `"name": "render",\n "kind": "semaphore"`, "list", "--json")
-	sh.Expect(0, `WAITING\n.*try redlock list 'order:\*'\n$`, "list", "lock:order:*")
+	sh.Expect(0, `WAITING .*\n.*try redlock list 'order:\*'\n$`, "list", "lock:order:*")
 	sh.Expect(cli.ExitUsage, `^redlock: .*malformed pattern`, "list", "order:[")
 	sh.Expect(cli.ExitUsage, `quote it`, "list", "a", "b")
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -136,7 +137,7 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 		all = append(all, found...)
 		outage = cmp.Or(err, outage)
 	}
-	err := writeLocks(out, all, o.asJSON)
+	err := writeLocks(out, all, o.asJSON, o.Prefix)
 	for _, l := range all {
 		if outage == nil && len(l.Holders) == 0 && l.Waiting == 0 {
 			cli.PrintError(o.stderr, listHint("status", o.Prefix, l.Name))
@@ -145,12 +146,16 @@ func (o *statusOptions) showLocks(ctx context.Context, out io.Writer, client *re
 	return errors.Join(err, outage)
 }
 
-// writeLocks writes JSON, or a table with one row for each holder.
-func writeLocks(out io.Writer, all []lockStatus, asJSON bool) error {
+// writeLocks writes JSON, or a table with one row for each holder. If a lock is not found, the header
+// names the key prefix, which may be the wrong one. The rows stay the same, because scripts read them.
+func writeLocks(out io.Writer, all []lockStatus, asJSON bool, prefix string) error {
 	if asJSON {
 		return writeJSON(out, locksJSON(all))
 	}
 	rows := [][]string{{"LOCK", "KIND", "STATE", "HOLDER", "HELD ON", "FOR", "ENDS IN", "WAITING"}}
+	if len(all) == 0 || slices.ContainsFunc(all, func(l lockStatus) bool { return len(l.Holders) == 0 }) {
+		rows[0] = append(rows[0], fmt.Sprintf("(key prefix %q)", prefix))
+	}
 	for _, l := range all {
 		first := []string{l.Name, l.kind, formatState(l.State)}
 		waiting := strconv.Itoa(l.Waiting)

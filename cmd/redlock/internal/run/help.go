@@ -30,7 +30,7 @@ Quorum:
   With 3 or more, a restarted master is quarantined until the locks it may have lost
   have expired. The other masters determine when that is; if too few of them reply,
   --max-ttl applies. --wait 0 waits for a quarantine that prevents a quorum, unless a
-  master is unreachable.
+  master is unreachable or the quarantine exceeds twice --max-ttl.
 
 Environment of CMD:
   REDLOCK_NAME    the lock name; several names are sorted and joined with commas

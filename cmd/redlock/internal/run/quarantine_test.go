@@ -32,16 +32,16 @@ func TestRun_WaitZeroOutlastsQuarantine(t *testing.T) {
 func TestRun_QuarantineWaitEndsEarly(t *testing.T) {
 	t.Parallel()
 	servers := redistest.Start(t, 1)
-	waiting := func() *clitest.Process {
-		r := clitest.TryLock(t, redistest.URLs(servers), "-q", "--restart-guard", "on", "--max-ttl", "1h", "job")
-		redistest.Eventually(t, "it says that it waits", func() bool {
-			return strings.Contains(r.Stderr.String(), "for the restart guard")
-		})
-		return r
+	try := func(maxTTL string) *clitest.Process {
+		return clitest.TryLock(t, redistest.URLs(servers), "-q", "--restart-guard", "on", "--max-ttl", maxTTL, "job")
 	}
-	interrupted, cutOff := waiting(), waiting()
+	interrupted := try("1h")
+	redistest.Eventually(t, "it says that it waits", func() bool {
+		return strings.Contains(interrupted.Stderr.String(), "for the restart guard")
+	})
 	_ = interrupted.Cmd.Process.Signal(syscall.SIGTERM)
 	interrupted.Expect(supervise.ExitSignal+int(syscall.SIGTERM), 2, "ended while waiting")
+	try("1m").Expect(cli.ExitNoQuorum, 1, "too long for --max-ttl 1m0s")
 	servers[0].Kill()
-	cutOff.Expect(cli.ExitNoQuorum, 2, "no quorum")
+	try("1h").Expect(cli.ExitNoQuorum, 1, "no quorum")
 }

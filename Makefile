@@ -107,6 +107,7 @@ nightly: ## Run the long checks: long, manual, servers, go-redis, costs, mutants
 .PHONY: long
 long: ## Run the library's tests at full size, on every primitive
 	@REDLOCK_LONG=1 REDLOCK_SEED=random go test $(RACE) -timeout 30m $(TESTFLAGS) ./redlock/... ./internal/...
+	cd integration && go test $(RACE) $(TESTFLAGS) ./tracing
 
 # The tests mostly wait, so all run at once.
 .PHONY: manual

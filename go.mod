@@ -13,12 +13,10 @@ require (
 	github.com/yuin/gopher-lua v1.1.1
 	go.opentelemetry.io/otel v1.20.0
 	go.opentelemetry.io/otel/metric v1.20.0
-	go.opentelemetry.io/otel/sdk v1.20.0
-	go.opentelemetry.io/otel/sdk/metric v1.20.0
 	go.opentelemetry.io/otel/trace v1.20.0
 	go.uber.org/goleak v1.2.1
 	golang.org/x/sync v0.1.0
-	golang.org/x/sys v0.30.0
+	golang.org/x/sys v0.44.0
 	golang.org/x/term v0.1.0
 )
 

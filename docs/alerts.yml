@@ -9,16 +9,25 @@ groups:
           summary: The Redis master {{ $labels.redlock_node }} does not answer {{ $labels.instance }}.
           description: >-
             Locks stay available while the other masters form a quorum. Run "redlock doctor" on the affected host for
-            the cause. If it finds none, the alert clears with the next lock that the process acquires.
+            the cause.
 
+      # An ordinary quarantine needs no repair, so it is left to the next rule.
       - alert: RedlockNoQuorum
-        expr: redlock_quorum_missing > 0
+        expr: redlock_quorum_missing > 0 unless on (job, instance) redlock_node_quarantine_seconds > 0
         for: 1m
         annotations:
           summary: No lock can be acquired in {{ $labels.instance }}.
+          description: Too few Redis masters vote. Run "redlock doctor" on the affected host for the causes.
+
+      # Keep the duration above twice your WithMaxTTL.
+      - alert: RedlockLongQuarantine
+        expr: redlock_node_quarantine_seconds > 0
+        for: 3m
+        annotations:
+          summary: The Redis master {{ $labels.redlock_node }} does not vote for another {{ $value | humanizeDuration }}.
           description: >-
-            Too few Redis masters vote. Run "redlock doctor" on the affected host for the causes. If it finds none, the
-            alert clears with the next lock that the process acquires.
+            It restarts repeatedly, or a client has a greater WithMaxTTL. Run "redlock doctor" for the cause. Do not
+            restart the master, as that starts its quarantine over.
 
       - alert: RedlockLeaseLost
         expr: increase(redlock_lease_lost_total[5m]) > 0

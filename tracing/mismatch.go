@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/redquorum/locks/redlock"
@@ -59,14 +58,4 @@ func (g *mismatchGauge) expire() {
 	maps.DeleteFunc(g.byMasters, func(_ string, e redlock.MismatchEvent) bool {
 		return time.Since(e.Time) > mismatchRetention
 	})
-}
-
-// close ends all series.
-func (g *mismatchGauge) close() {
-	if g.registration == nil { // the registration has failed
-		return
-	}
-	if err := g.registration.Unregister(); err != nil {
-		otel.Handle(err)
-	}
 }

@@ -49,6 +49,8 @@ type recorder struct {
 	waiters, activeLeases, nodesDown, quorumMissing                metric.Int64UpDownCounter
 	nodeAnswers, lostLeases                                        metric.Int64Counter
 	mismatches                                                     *mismatchGauge
+	quarantines                                                    metric.Registration
+	rechecks                                                       *rechecker
 
 	increments map[any]increment // by acquisition ID, node name or quorumKey
 
@@ -57,9 +59,9 @@ type recorder struct {
 	voteAttrCache map[[2]string]attrSet // by node and vote
 }
 
-func newRecorder(c config) *recorder {
+func newRecorder(c config, client *redlock.Client) *recorder {
 	m := c.meterProvider.Meter(ScopeName)
-	return &recorder{
+	r := &recorder{
 		tracer: c.tracerProvider.Tracer(ScopeName),
 		labels: c.labels,
 		acquireDuration: newDurationHistogram(m, "redlock.acquire.duration",
@@ -86,7 +88,12 @@ func newRecorder(c config) *recorder {
 		increments:    map[any]increment{},
 		lockAttrCache: map[[2]string]attrSet{},
 		voteAttrCache: map[[2]string]attrSet{},
+		rechecks:      &rechecker{client: client, failing: map[any]struct{}{}},
 	}
+	// The global provider discards what is recorded before otel.SetMeterProvider, so each collection repeats the zeros.
+	r.initSeries(client.Nodes())
+	r.quarantines = observeQuarantines(m, client, func() { r.initSeries(client.Nodes()) })
+	return r
 }
 
 // initSeries records a zero for the series that alerts watch, since detecting an increase requires an earlier sample.
@@ -139,12 +146,14 @@ func (r *recorder) observe(ctx context.Context, e redlock.Event) {
 		}
 		r.decrement(ctx, e.ID)
 	case redlock.NodeEvent:
+		r.rechecks.set(e.Node, e.Up)
 		if e.Up {
 			r.decrement(ctx, e.Node)
 		} else {
 			r.increment(ctx, e.Node, r.nodesDown, newAttrSet(nodeKey.String(e.Node)))
 		}
 	case redlock.QuorumEvent:
+		r.rechecks.set(quorumKey{}, e.Up)
 		if e.Up {
 			r.decrement(ctx, quorumKey{})
 		} else {
@@ -252,9 +261,21 @@ func (r *recorder) decrement(ctx context.Context, key any) {
 	}
 }
 
-// decrementAll undoes every increment. It runs on detach, after which no event would do so.
-func (r *recorder) decrementAll() {
+// close ends the asynchronous series, and undoes every increment, since no event will.
+func (r *recorder) close() {
+	r.rechecks.stop()
+	unregister(r.quarantines)
+	unregister(r.mismatches.registration)
 	for key := range r.increments {
 		r.decrement(context.Background(), key)
+	}
+}
+
+func unregister(r metric.Registration) {
+	if r == nil { // the registration has failed
+		return
+	}
+	if err := r.Unregister(); err != nil {
+		otel.Handle(err)
 	}
 }

@@ -62,19 +62,20 @@ func WithLabels(f func(a redlock.Acquisition) []attribute.KeyValue) Option {
 // that acquired the lock. Spans are created asynchronously once their operation has ended, so lock calls do not wait
 // for them. Waits and leases that began before Attach are not counted as waiting or active.
 //
+// While a master or the quorum is missing, Attach calls [redlock.Client.Health] every 10 s, so that the metrics of an
+// idle client show the recovery.
+//
 // Close the client or call detach before shutting down the providers. detach is idempotent and safe for concurrent use.
 func Attach(client *redlock.Client, opts ...Option) (detach func()) {
 	c := config{tracerProvider: otel.GetTracerProvider(), meterProvider: otel.GetMeterProvider()}
 	for _, o := range opts {
 		o(&c)
 	}
-	r := newRecorder(c)
-	r.initSeries(client.Nodes())
+	r := newRecorder(c, client)
 	stop := client.ObserveWith(captureContext, r.observe)
 	return sync.OnceFunc(func() {
 		stop()
-		r.decrementAll()
-		r.mismatches.close()
+		r.close()
 	})
 }
 

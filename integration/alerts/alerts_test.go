@@ -4,6 +4,7 @@ package alerts_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -73,6 +74,31 @@ func TestEachAlertFiresInItsOutageAndNoneBefore(t *testing.T) {
 	redistest.Eventually(t, "there is no quorum, and the lease is lost", func() bool {
 		return slices.Equal(prometheus.firing(), []string{"RedlockLeaseLost", "RedlockMasterDown", "RedlockNoQuorum"})
 	})
+}
+
+func TestQuarantineIsNoOutage(t *testing.T) {
+	client, err := redlock.Open(redistest.URLs(redistest.Start(t, 1)), redlock.WithRestartGuard(true), redlock.WithMaxTTL(time.Hour))
+	must(t, err)
+	defer client.Close()
+	prometheus := watch(t, client)
+	redistest.Eventually(t, "only the quarantine is reported, as the test makes it count as long", func() bool {
+		if _, err := client.Mutex("a").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
+			t.Fatal(err)
+		}
+		return slices.Equal(prometheus.firing(), []string{"Ready", "RedlockLongQuarantine"}) && hasMetric(t, "redlock_quorum_missing", 1)
+	})
+}
+
+// hasMetric reports whether the client exports a gauge with a value.
+func hasMetric(t *testing.T, name string, value float64) bool {
+	families, err := promclient.DefaultGatherer.Gather()
+	must(t, err)
+	for _, f := range families {
+		if f.GetName() == name {
+			return f.GetMetric()[0].GetGauge().GetValue() == value
+		}
+	}
+	return false
 }
 
 // serveMetrics is the code of docs/observability.md.

@@ -1,3 +1,4 @@
+// Package tracing_test tests package tracing with the OpenTelemetry SDK, which the library does not require.
 package tracing_test
 
 import (
@@ -7,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -89,6 +91,10 @@ func (s *fixture) metricValues(name string) map[string]int64 {
 		case metricdata.Gauge[int64]:
 			for _, p := range data.DataPoints {
 				got[formatAttrs(p.Attributes.ToSlice())] = p.Value
+			}
+		case metricdata.Gauge[float64]:
+			for _, p := range data.DataPoints {
+				got[formatAttrs(p.Attributes.ToSlice())] = int64(math.Round(p.Value))
 			}
 		case metricdata.Histogram[float64]:
 			for _, p := range data.DataPoints {
@@ -426,7 +432,7 @@ func TestAttach_NamesAreStable(t *testing.T) {
 		if names != string(pinned) {
 			t.Errorf("%s, which go test ./tracing -update writes, has\n%s\nwant\n%s", file, pinned, names)
 		}
-		page, err := os.ReadFile("../docs/observability.md")
+		page, err := os.ReadFile("../../docs/observability.md")
 		must(t, err)
 		dotted := regexp.MustCompile(`[a-z_]+(\.[a-z_]+)+`).FindAllString(names, -1)
 		slices.Sort(dotted)
@@ -459,6 +465,10 @@ func namesOf(spans tracetest.SpanStubs, metrics []metricdata.Metrics) string {
 		name := "metric " + m.Name + " (" + m.Unit + ")"
 		switch data := m.Data.(type) {
 		case metricdata.Sum[int64]:
+			for _, p := range data.DataPoints {
+				add(name, p.Attributes.ToSlice())
+			}
+		case metricdata.Gauge[float64]:
 			for _, p := range data.DataPoints {
 				add(name, p.Attributes.ToSlice())
 			}

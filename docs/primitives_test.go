@@ -51,6 +51,9 @@ var primitives = []struct {
 		return redlock.Do(ctx, catalog.Reader(), work)
 	}},
 	{"cron", []string{"nightly"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		if err := client.WaitReady(ctx); err != nil {
+			return err
+		}
 		nightly := client.Mutex("nightly", redlock.WithMinHold(time.Minute))
 		_, err := redlock.TryDo(ctx, nightly, work)
 		return err

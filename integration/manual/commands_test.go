@@ -7,9 +7,10 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
 )
 
-// Every redlock command runs as typed. The tests of cmd/redlock cover docs/cli.md and the pipelines.
+// Every redlock command runs as typed. The command's own tests cover docs/cli.md and the pipelines.
 func TestCommands_Run(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{"README.md", "docs/coming-from.md", "docs/operations.md"} {
@@ -42,7 +43,11 @@ func TestOneMaster_FirstPauseTakenAhead(t *testing.T) {
 			d := deployment{urls: redistest.URLs(startMasters(t, 1))}
 			script := page(t, path).find(t, "((?:export .*\n)*redlock doctor [^`\n]*--wait[^`\n]*)")[0]
 			d.run(t, regexp.MustCompile(`REDLOCK_NODES=\S+`).ReplaceAllString(script, "REDLOCK_NODES="+d.urls[0]))
-			_, err := d.open(t).Mutex("job").TryAcquire(t.Context())
+			prefix := "lock"
+			if path == "docs/coming-from.md" {
+				prefix = ""
+			}
+			_, err := d.open(t, redlock.WithKeyPrefix(prefix)).Mutex("job").TryAcquire(t.Context())
 			must(t, err)
 		})
 	}

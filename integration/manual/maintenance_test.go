@@ -96,3 +96,37 @@ func TestOneMaster_RestartLosesOnlyLongMinHold(t *testing.T) {
 		t.Errorf("the master grants locks, but a lease that it has lost is valid for %v", left)
 	}
 }
+
+func TestChangingMasters_CheckRejectsLargeStep(t *testing.T) {
+	t.Parallel()
+	procedure, urls := section(t, "Adding and removing masters"), redistest.URLs(startMasters(t, 3))
+	service := deployment{urls: urls[:1]}.open(t, redlock.WithLabel("web-1"))
+	acquire(t, service.Mutex("job"))
+	must(t, service.Close()) // its card is stored by now
+	if code, out := (deployment{urls: urls}).try(t, procedure.commands(t)[1]); code != 2 || !strings.Contains(string(out), `"web-1" uses other`) {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+func TestLengthenedQuarantine_EndsSafely(t *testing.T) {
+	t.Parallel()
+	procedure, server := section(t, "Ending a lengthened quarantine"), startMasters(t, 1)[0]
+	d := deployment{urls: []string{"redis://" + server.Addr}, env: []string{"REDLOCK_RESTART_GUARD=on"}}
+	service := d.open(t, redlock.WithTTL(maxTTL()), redlock.WithNodeTimeout(time.Second))
+	lease := acquire(t, service.Mutex("job"))
+	must(t, server.DB.FlushAll(t.Context()).Err())
+	reporting := d.open(t, redlock.WithMaxTTL(time.Hour))
+	redistest.Eventually(t, "doctor points to the procedure", func() bool {
+		_, _ = reporting.Health(t.Context())
+		_, out := d.try(t, "redlock doctor")
+		return strings.Contains(string(out), "operations.md#ending-a-lengthened-quarantine")
+	})
+
+	must(t, reporting.Close())
+	d.run(t, strings.Replace(procedure.find(t, `(redis-cli .*)`)[0], "redis-cli", "redis-cli -u "+d.urls[0], 1))
+	_, err := d.await(t, procedure).Mutex("job").TryAcquire(t.Context())
+	must(t, err)
+	if left := lease.Validity(); left > 0 {
+		t.Errorf("the master grants locks, but a lease that it has lost is valid for %v", left)
+	}
+}

@@ -122,8 +122,16 @@ func maxTTL() time.Duration {
 	return 2 * time.Second
 }
 
-// run runs a line of the manual in a shell, and fails the test unless it succeeds. Scripts that it calls do nothing.
+// run runs a line of the manual in a shell, and fails the test unless it succeeds.
 func (d deployment) run(t *testing.T, line string) {
+	t.Helper()
+	if code, out := d.try(t, line); code != 0 && (code != 1 || !warnsOnlyOfSpeed(out)) {
+		t.Fatalf("%s: exit code %d\n%s", line, code, out)
+	}
+}
+
+// try runs a line of the manual in a shell. Scripts that it calls do nothing.
+func (d deployment) try(t *testing.T, line string) (code int, output []byte) {
 	t.Helper()
 	if out, err := build(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -141,9 +149,8 @@ func (d deployment) run(t *testing.T, line string) {
 		"REDLOCK_NODES=" + strings.Join(d.urls, ","),
 		"REDLOCK_NODE_TIMEOUT=" + nodeTimeout.String(),
 	}, d.env...)
-	if out, err := cmd.CombinedOutput(); err != nil && (cmd.ProcessState.ExitCode() != 1 || !warnsOnlyOfSpeed(out)) {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
+	output, _ = cmd.CombinedOutput()
+	return cmd.ProcessState.ExitCode(), output
 }
 
 // warnsOnlyOfSpeed reports whether doctor has found slow masters and nothing else, as it may on a busy machine.

@@ -369,7 +369,8 @@ func TestTry_SplitBesideDeadShardHasWinner(t *testing.T) {
 					}
 				})
 			}
-			if tries.Wait(); winners.Load() != 1 {
+			tries.Wait()
+			if winners.Load() != 1 {
 				t.Errorf("%d winners", winners.Load())
 			}
 		})

@@ -12,17 +12,18 @@ func validUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 // sanitize applies validUTF8 to the keys and values of attrs, in place, and returns attrs.
 func sanitize(attrs ...attribute.KeyValue) []attribute.KeyValue {
-	for i, a := range attrs {
-		attrs[i].Key = attribute.Key(validUTF8(string(a.Key)))
+	for i := range attrs {
+		a := &attrs[i]
+		a.Key = attribute.Key(validUTF8(string(a.Key)))
 		if a.Value.Type() == attribute.STRING {
-			attrs[i].Value = attribute.StringValue(validUTF8(a.Value.AsString()))
+			a.Value = attribute.StringValue(validUTF8(a.Value.AsString()))
 		}
 		if a.Value.Type() == attribute.STRINGSLICE {
 			values := a.Value.AsStringSlice()
 			for j, v := range values {
 				values[j] = validUTF8(v)
 			}
-			attrs[i].Value = attribute.StringSliceValue(values)
+			a.Value = attribute.StringSliceValue(values)
 		}
 	}
 	return attrs

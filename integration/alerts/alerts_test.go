@@ -80,12 +80,12 @@ func TestQuarantineIsNoOutage(t *testing.T) {
 	client, err := redlock.Open(redistest.URLs(redistest.Start(t, 1)), redlock.WithRestartGuard(true), redlock.WithMaxTTL(time.Hour))
 	must(t, err)
 	defer client.Close()
-	prometheus := watch(t, client)
+	alerts := watch(t, client)
 	redistest.Eventually(t, "only the quarantine is reported, as the test makes it count as long", func() bool {
 		if _, err := client.Mutex("a").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
 			t.Fatal(err)
 		}
-		return slices.Equal(prometheus.firing(), []string{"Ready", "RedlockLongQuarantine"}) && hasMetric(t, "redlock_quorum_missing", 1)
+		return slices.Equal(alerts.firing(), []string{"Ready", "RedlockLongQuarantine"}) && hasMetric(t, "redlock_quorum_missing", 1)
 	})
 }
 

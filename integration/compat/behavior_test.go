@@ -51,7 +51,8 @@ func (u usage) test(t *testing.T, s setup, versions []version) {
 			})
 		})
 	}
-	if runs.Wait(); t.Failed() {
+	runs.Wait()
+	if t.Failed() {
 		return
 	}
 	for i, script := range u.scripts {

@@ -120,7 +120,7 @@ func (s *fixture) collect() []metricdata.Metrics {
 func formatAttrs(attrs []attribute.KeyValue) string {
 	var all []string
 	for _, a := range attrs {
-		all = append(all, string(a.Key)+"="+a.Value.Emit())
+		all = append(all, string(a.Key)+"="+a.Value.String())
 	}
 	return strings.Join(all, " ")
 }
@@ -128,7 +128,7 @@ func formatAttrs(attrs []attribute.KeyValue) string {
 func attrValue(attrs []attribute.KeyValue, key string) string {
 	for _, a := range attrs {
 		if string(a.Key) == key {
-			return a.Value.Emit()
+			return a.Value.String()
 		}
 	}
 	return ""

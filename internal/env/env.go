@@ -3,6 +3,7 @@
 package env
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -83,27 +84,8 @@ func (s *Settings) Read() error {
 				return err
 			}
 		}
-		switch field := v.field.(type) {
-		case *string:
-			*field = text
-		case *time.Duration:
-			d, err := ParseDuration(text)
-			if err != nil || d <= 0 {
-				return fmt.Errorf("%s is %.80q: set it to a duration above 0, such as 10s", v.name, text)
-			}
-			*field = d
-		case *bool:
-			var err error
-			if *field, err = strconv.ParseBool(text); err != nil {
-				return fmt.Errorf("%s is %.80q: set it to true or false", v.name, text)
-			}
-		case *[]string:
-			s.urlsFromEnv = true
-			*field, s.hasEmptyURL = splitList(text)
-		case *Switch:
-			if err := field.Set(text); err != nil {
-				return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
-			}
+		if err := s.set(v.field, text); err != nil {
+			return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
 		}
 	}
 	if s.noPrefix {
@@ -114,6 +96,28 @@ func (s *Settings) Read() error {
 	}
 	if len(s.URLs) == 0 && strings.Contains(os.Getenv(Withheld), "nodes") {
 		return fmt.Errorf("no masters: the enclosing redlock run has removed %s: give it --keep-env", Nodes)
+	}
+	return nil
+}
+
+// set parses text into a field of s. Its error tells the user what to do.
+func (s *Settings) set(field any, text string) (err error) {
+	switch field := field.(type) {
+	case *string:
+		*field = text
+	case *time.Duration:
+		if *field, err = ParseDuration(text); err != nil || *field <= 0 {
+			return errors.New("set it to a duration above 0, such as 10s")
+		}
+	case *bool:
+		if *field, err = strconv.ParseBool(text); err != nil {
+			return errors.New("set it to true or false")
+		}
+	case *[]string:
+		s.urlsFromEnv = true
+		*field, s.hasEmptyURL = splitList(text)
+	case *Switch:
+		return field.Set(text)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func TestWarnings_UnknownVariable(t *testing.T) {
 		"\ufeff" + keyPrefix:    "Name it " + keyPrefix,
 		keyPrefix + " ":         "Name it " + keyPrefix,
 		"REDLOCK_NODE":          "Name it " + Nodes,
-		"REDLOCK_RESTART_GAURD": "Name it " + RestartGuard,
+		"REDLOCK_RESTRAT_GUARD": "Name it " + RestartGuard,
 		"REDLOCK_KEYS_PREFIX":   "Name it " + keyPrefix,
 
 		"REDLOCK_DB":            "in each master's URL",

@@ -50,7 +50,8 @@ func TestWarningLogger_SelectsByTopic(t *testing.T) {
 		logs.Log(dispatch.Danger, slog.LevelError, "redlock: two holders",
 			slog.String("label", "web\x1b"), slog.String("advice", "Raise WithMaxTTL."))
 		logs.Log(dispatch.Advice, slog.LevelWarn, "redlock: use three")
-		if logs.Flush(t.Context()); out.String() != want {
+		logs.Flush(t.Context())
+		if out.String() != want {
 			t.Errorf("quiet %v: got %q, want %q", quiet, out.String(), want)
 		}
 	}

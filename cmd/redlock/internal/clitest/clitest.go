@@ -38,10 +38,10 @@ func Start(t *testing.T, nodes []string, args ...string) *Process {
 }
 
 // StartWithEnv is like Start, with additional environment variables.
-func StartWithEnv(t *testing.T, env, nodes []string, args ...string) *Process {
+func StartWithEnv(t *testing.T, variables, nodes []string, args ...string) *Process {
 	t.Helper()
 	r := &Process{T: t, Cmd: Command(nodes, args...)}
-	r.Cmd.Env = append(r.Cmd.Env, env...)
+	r.Cmd.Env = append(r.Cmd.Env, variables...)
 	r.Cmd.Stdin = strings.NewReader("from stdin")
 	r.Cmd.Stdout, r.Cmd.Stderr = &r.Stdout, &r.Stderr
 	r.Start()

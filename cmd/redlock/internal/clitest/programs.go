@@ -29,16 +29,17 @@ var programs string
 // Program returns the path of one of the programs.
 func Program(name string) string { return filepath.Join(programs, name) }
 
-// Main is the TestMain of a package that uses this one.
-func Main(m *testing.M) {
+// Main returns the exit code for the TestMain of a package that uses this one.
+func Main(m *testing.M) int {
 	switch filepath.Base(os.Args[0]) {
 	case RedlockName:
-		os.Exit(root.Main())
+		return root.Main()
 	case StampName:
 		writeStamps(os.Args[1])
+		return 0
 	default:
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // under nohup(1), children would inherit SIG_IGN
-		os.Exit(withPrograms(m))
+		return withPrograms(m)
 	}
 }
 

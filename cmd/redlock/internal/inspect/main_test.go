@@ -3,9 +3,10 @@
 package inspect_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m) }
+func TestMain(m *testing.M) { os.Exit(clitest.Main(m)) }

@@ -66,7 +66,8 @@ func TestDocs_PipelinesKeepNamesLiteral(t *testing.T) {
 		t.Skip(err)
 	}
 	servers, client := sh.StartMasters()
-	environment := append(clitest.Command(redistest.URLs(servers)).Env,
+	environment := clitest.Command(redistest.URLs(servers)).Env
+	environment = append(environment,
 		"PATH="+clitest.Program("")+":"+os.Getenv("PATH"), "REDLOCK_NODE_TIMEOUT=3s")
 	billing, found := clitest.MustAcquire(t, client.Mutex("billing")), 0
 	pages, _ := filepath.Glob("../../../../docs/*.md")

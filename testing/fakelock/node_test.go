@@ -199,3 +199,15 @@ func TestNode_GuardedMastersVoteUntilWiped(t *testing.T) {
 		})
 	}
 }
+
+// Unlike in production, an idle client does not find the loss of data, so a test decides when the quarantine starts.
+func TestNode_WipeGoesUnnoticedUntilNextCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t, fakelock.WithNodes(1), fakelock.WithClientOptions(redlock.WithRestartGuard(true)))
+		fake.Node(0).Wipe()
+		time.Sleep(time.Hour)
+		if _, err := fake.Client().Mutex("x").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
+			t.Errorf("an hour after a wipe: %v", err)
+		}
+	})
+}

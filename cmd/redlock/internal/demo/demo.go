@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/durationflag"
+	"github.com/redquorum/locks/internal/await"
 )
 
 const (
@@ -111,11 +112,4 @@ func verdict(t tally, bugName string) error {
 }
 
 // sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func sleep(ctx context.Context, d time.Duration) bool { return await.Sleep(d, ctx.Done(), nil) }

@@ -22,6 +22,8 @@ type Master struct {
 	store         *store
 	clock         clock
 	delay         time.Duration // of a round trip
+	cost          time.Duration // the time that one operation occupies the master
+	busyUntil     time.Time     // when it has run all that was sent to it
 	frozen        bool
 	down          error  // the error for every call while stopped; otherwise nil
 	checkedKey    string // the record key of the last Check on this process
@@ -115,6 +117,26 @@ func (m *Master) Delay(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.delay = d
+}
+
+// Capacity limits the master to that many operations per second, which it takes from all connections in order of
+// arrival. 0 removes the limit.
+func (m *Master) Capacity(perSecond int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cost = 0; perSecond > 0 {
+		m.cost = time.Second / time.Duration(perSecond)
+	}
+}
+
+// schedule returns when an operation that is sent now has run. The caller holds mu.
+func (m *Master) schedule() time.Time {
+	at := time.Now().Add(m.delay / 2)
+	if m.cost > 0 {
+		m.busyUntil = at.Add(max(0, m.busyUntil.Sub(at)) + m.cost)
+		return m.busyUntil
+	}
+	return at
 }
 
 // Wipe removes all keys, like FLUSHALL or a restart without persistence.

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -31,19 +32,21 @@ type Node struct {
 	timeout time.Duration
 
 	// Guarded by the master's mu:
-	closed bool
-	inbox  []*inflightCall // requests in transit, oldest first
-	outbox []*inflightCall // replies in transit, oldest first
-	timer  *time.Timer
+	closed    bool
+	inbox     []*inflightCall // requests in transit, oldest first
+	outbox    []*inflightCall // replies in transit, oldest first
+	timer     *time.Timer
+	lastReply time.Time
 }
 
 // inflightCall is a call whose request or reply is in transit.
 type inflightCall struct {
-	call    *node.Call
-	op      *node.Op  // outlives call.Op, since a call that has timed out still runs
-	at      time.Time // when it arrives, unless an earlier one is still in transit
-	vote    node.Vote // set once op has run
-	timeout *time.Timer
+	call     *node.Call
+	op       *node.Op  // outlives call.Op, since a call that has timed out still runs
+	at       time.Time // when it arrives, unless an earlier one is still in transit
+	vote     node.Vote // set once op has run
+	timeout  *time.Timer
+	answered atomic.Bool
 }
 
 // New returns a connection to a new master. See [NewMaster] and [Master.Connect].
@@ -71,19 +74,32 @@ func (n *Node) Put(c *node.Call) {
 		n.mu.Unlock()
 		return
 	}
-	if n.delay == 0 && !n.frozen && len(n.inbox)+len(n.outbox) == 0 {
+	if n.delay+n.cost == 0 && !n.frozen && len(n.inbox)+len(n.outbox) == 0 {
 		v := n.run(c.Op)
 		n.mu.Unlock()
 		c.Answer(v)
 		return
 	}
-	m := &inflightCall{call: c, op: c.Op, at: time.Now().Add(n.delay / 2)}
-	m.timeout = time.AfterFunc(n.timeout, func() {
-		c.Answer(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
-	})
+	m := &inflightCall{call: c, op: c.Op, at: n.schedule()}
+	m.timeout = time.AfterFunc(n.timeout, func() { n.expire(m) })
 	n.inbox = append(n.inbox, m)
 	n.scheduleDelivery()
 	n.mu.Unlock()
+}
+
+// expire answers a call that has timed out. As on a real connection, a call that is queued on a busy master does not
+// time out while the earlier ones are being answered.
+func (n *Node) expire(m *inflightCall) {
+	n.mu.Lock()
+	left := n.timeout - time.Since(n.lastReply)
+	isQueued := n.cost > 0 && left > 0 && !m.answered.Load()
+	if isQueued {
+		m.timeout.Reset(left)
+	}
+	n.mu.Unlock()
+	if !isQueued {
+		m.complete(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
+	}
 }
 
 // RunBatch executes as many of ops as fit into one script call, at least one, and returns their votes. It ignores
@@ -148,7 +164,7 @@ func (n *Node) deliver() {
 	var replied []*inflightCall
 	for len(n.outbox) > 0 && !n.outbox[0].at.After(now) {
 		replied = append(replied, n.outbox[0])
-		n.outbox = n.outbox[1:]
+		n.outbox, n.lastReply = n.outbox[1:], now
 	}
 	n.scheduleDelivery()
 	n.mu.Unlock()
@@ -159,7 +175,8 @@ func (n *Node) deliver() {
 
 // complete answers the call unless it has timed out.
 func (m *inflightCall) complete(v node.Vote) {
-	if m.timeout.Stop() {
+	if !m.answered.Swap(true) {
+		m.timeout.Stop()
 		m.call.Answer(v)
 	}
 }

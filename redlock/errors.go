@@ -157,14 +157,8 @@ func (e *Error) detail() string {
 		if errors.Is(v.Err, quorum.ErrNotAwaited) {
 			continue
 		}
-		fmt.Fprintf(&b, "%s%s: %s", separator, v.Node, v.Vote)
+		b.WriteString(separator + v.Node + ": " + v.describe())
 		separator, end = "; ", ")"
-		switch {
-		case v.Err != nil:
-			fmt.Fprintf(&b, ", %v", v.Err)
-		case v.Reason != "":
-			fmt.Fprintf(&b, ", %s", v.Reason)
-		}
 	}
 	b.WriteString(end)
 	if slices.Contains(e.causes, ErrNoQuorum) && slices.ContainsFunc(e.Votes, NodeVote.isQuarantined) {
@@ -174,8 +168,20 @@ func (e *Error) detail() string {
 }
 
 // quarantineAdvice follows the votes if a quarantine has contributed to an outage.
-const quarantineAdvice = "; the restart guard quarantines such a master for about WithMaxTTL, " +
-	"and `redlock doctor --wait DURATION`, with the same settings, waits until it votes"
+const quarantineAdvice = "; the restart guard ends that after about WithMaxTTL, and `redlock doctor --wait 3m` waits for it"
+
+func (v NodeVote) describe() string {
+	switch {
+	case v.isQuarantined():
+		return v.Err.Error()
+	case v.Err != nil:
+		return fmt.Sprintf("%s, %v", v.Vote, v.Err)
+	case v.Reason != "":
+		return fmt.Sprintf("%s, %s", v.Vote, v.Reason)
+	default:
+		return string(v.Vote)
+	}
+}
 
 func (v NodeVote) isQuarantined() bool { return errors.Is(v.Err, node.ErrQuarantined) }
 

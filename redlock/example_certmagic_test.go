@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -11,23 +12,38 @@ import (
 // CertLocks provides the Lock and Unlock methods of a certmagic.Storage that embeds it.
 type CertLocks struct {
 	Client *redlock.Client
-	leases sync.Map // by name
+	slots  sync.Map // of chan *redlock.Lease, by name
 }
 
 // Lock waits for the lock until ctx ends.
 func (c *CertLocks) Lock(ctx context.Context, name string) error {
 	lease, err := c.Client.Mutex(name, redlock.WithAutoExtend(true)).Acquire(ctx)
-	if err == nil {
-		c.leases.Store(name, lease)
+	if err != nil {
+		return err
 	}
-	return err
+	select {
+	case c.slot(name) <- lease: // waits for the Unlock of a goroutine that has lost its lease
+		return nil
+	case <-ctx.Done():
+		return errors.Join(ctx.Err(), lease.Release(ctx))
+	}
 }
 
 // Unlock releases the lock.
 func (c *CertLocks) Unlock(ctx context.Context, name string) error {
-	lease, _ := c.leases.LoadAndDelete(name)
-	held, _ := lease.(*redlock.Lease) // nil if the name is not locked, and then Release returns an error
-	return held.Release(ctx)
+	select {
+	case lease := <-c.slot(name):
+		return lease.Release(ctx)
+	default:
+		return fmt.Errorf("%q is not locked", name)
+	}
+}
+
+// slot holds the lease between Lock and Unlock, which is not told who calls it.
+func (c *CertLocks) slot(name string) chan *redlock.Lease {
+	stored, _ := c.slots.LoadOrStore(name, make(chan *redlock.Lease, 1))
+	slot, _ := stored.(chan *redlock.Lease)
+	return slot
 }
 
 // Serialize renewals among hosts that share certificate storage.

@@ -20,7 +20,7 @@ type NodeHealth struct {
 	Err        error         // why it is unreachable or refuses writes; the fields below are zero then
 	Latency    time.Duration // round-trip time
 	Skew       time.Duration // its clock minus the local clock, accurate to half of Latency
-	Silent     time.Duration // remaining quarantine; see WithRestartGuard
+	Silent     time.Duration // how much longer it is quarantined; see WithRestartGuard
 	Slotted    bool          // it is treated as a cluster: a group needs a hash tag, and the restart guard is off
 	ID         string        // the server's run_id; masters that share one are the same server
 	Role       string        // master or slave
@@ -143,8 +143,7 @@ func (h *NodeHealth) vote() NodeVote {
 	case h.Votes():
 		v.Vote = VoteGranted
 	case h.Silent > 0:
-		v.Err = fmt.Errorf("does not vote for another %v, because it %w",
-			h.Silent.Round(time.Millisecond), node.ErrQuarantined)
+		v.Err = fmt.Errorf("%w for another %v", node.ErrQuarantined, h.Silent.Round(time.Millisecond))
 	case h.Err == nil:
 		v.Err = errors.New("is a replica")
 	}

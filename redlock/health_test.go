@@ -69,7 +69,7 @@ func TestHealth_QuarantinedMastersDoNotCount(t *testing.T) {
 		time.Sleep(time.Second)
 		all, err := c.Health(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
-		if want := "n1: unknown, does not vote for another 59s"; !strings.Contains(err.Error(), want) {
+		if want := "n1: quarantined for another 59s"; !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not contain %q", err, want)
 		}
 		if all[0].Silent != 59*time.Second || all[2].Silent != 0 {

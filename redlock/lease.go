@@ -254,8 +254,12 @@ func (l *Lease) onDue() {
 	}
 	if l.remaining() <= 0 {
 		votes, causes := l.expiryCauses()
+		how := ending{causes: causes, votes: votes, lock: releaseLater}
+		if l.renewal.shed && l.expiresWithLease() { // a release would only delay the renewals of other leases
+			how.lock = leaveLock
+		}
 		l.mu.Unlock()
-		l.lose(votes, causes...)
+		_, _ = l.end(context.Background(), how)
 		return
 	}
 	due := l.renewal.auto && !l.renewal.queued && l.client.clock.Since(l.renewal.began) >= l.renewal.next()
@@ -267,6 +271,11 @@ func (l *Lease) onDue() {
 	if due {
 		l.client.renewer.enqueue(l)
 	}
+}
+
+// expiresWithLease reports whether the lock of an expired lease is about to expire too. The caller holds mu.
+func (l *Lease) expiresWithLease() bool {
+	return !l.renewal.otherTTL && l.client.clock.Since(l.start) >= l.span
 }
 
 // register schedules a new lease and emits its AcquireEvent, under mu so that no other event of the lease precedes it.

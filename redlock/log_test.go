@@ -26,7 +26,7 @@ func TestLog_ReportsOutageAndRecovery(t *testing.T) {
 			locktest.WantLines(t, log.Since(0),
 				`level=WARN msg="redlock: a master gives no usable answer" node=n1 error="connection refused" failures=1`,
 				`level=WARN msg="redlock: a master gives no usable answer" node=n2 error="connection refused" failures=1`,
-				`level=ERROR msg="redlock: no quorum: nothing can be locked until more masters vote" answers.n1="connection refused" answers.n2="connection refused"`,
+				`level=ERROR msg="redlock: no quorum: nothing can be locked until more masters vote" answers="n1: connection refused; n2: connection refused"`,
 				`level=WARN msg="redlock: a master gives no usable answer" node=n3 error="connection refused" failures=1`,
 				`level=WARN msg="redlock: a master gives no usable answer" node=n1 error="connection refused" failures=10`,
 				`level=WARN msg="redlock: a master gives no usable answer" node=n2 error="connection refused" failures=10`,
@@ -79,7 +79,7 @@ func TestLog_ReportsQuarantinedMajority(t *testing.T) {
 		_, err := c.Mutex("a", redlock.WithWait(8*time.Second)).Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
 		got := strings.Join(log.Since(0), "\n")
-		if !regexp.MustCompile(`level=ERROR msg="redlock: no quorum: [^"]+" answers.n1="does not vote for another 5[0-9.]+s: .*answers.n2="does not vote`).MatchString(got) {
+		if !regexp.MustCompile(`level=ERROR msg="redlock: no quorum: [^"]+" answers="n1: quarantined for another 5[0-9.]+s: .*; n2: quarantined`).MatchString(got) {
 			t.Errorf("logged %s", got)
 		}
 		locktest.Release(t, locktest.Acquire(t, c.Mutex("a")))

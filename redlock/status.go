@@ -3,13 +3,10 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
@@ -50,8 +47,8 @@ type Holder struct {
 	Nodes    int           // on how many masters it has the lock
 
 	// Token is the fencing token of the holder of a mutex or group, or 0 if no majority of the masters shows one. It can
-	// still rise until the holder's acquire returns. It is 0 for other kinds of locks and for other libraries. In a
-	// NodeStatus, it is that master's view.
+	// still rise until the holder's acquire returns. It is 0 for other kinds of locks and for other libraries, and can be
+	// too high if a semaphore or read-write lock has the same name. In a NodeStatus, it is that master's view.
 	Token fencing.Token
 }
 
@@ -136,7 +133,7 @@ func (ls *lockSpec) holders(view *node.View) (public []Holder) {
 			i = len(public)
 			indexOf[id] = i
 			public = append(public, Holder{
-				ID: id, Label: node.LabelOf(holder), Since: holderStartTime(holder), Writes: hold.Writer,
+				ID: id, Label: node.LabelOf(holder), Since: node.StartOf(holder), Writes: hold.Writer,
 				Released: released, Nodes: 1,
 			})
 		}
@@ -184,15 +181,6 @@ func agreedToken(seen []Holder, n int) fencing.Token {
 		}
 	}
 	return 0
-}
-
-// holderStartTime returns the timestamp in a UUIDv7 holder ID, or zero for an ID in another format.
-func holderStartTime(holder string) time.Time {
-	parsed, err := uuid.Parse(node.IDOf(holder))
-	if err != nil || parsed.Version() != 7 {
-		return time.Time{}
-	}
-	return time.UnixMilli(int64(binary.BigEndian.Uint64(parsed[:8]) >> 16))
 }
 
 func (ls *lockSpec) forceRelease(ctx context.Context, id string) error {

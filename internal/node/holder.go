@@ -2,8 +2,12 @@ package node
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"strings"
+	"time"
+
+	"github.com/google/uuid"
 )
 
 // ReleasedPrefix precedes the last holder in the value of a released lock that remains for its minimum hold.
@@ -33,6 +37,15 @@ func LabelOf(holder string) string {
 		return ""
 	}
 	return holder[idLen+1:]
+}
+
+// StartOf returns the time in a holder's ID. It is zero for a holder of another library, whose ID is no UUIDv7.
+func StartOf(holder string) time.Time {
+	parsed, err := uuid.Parse(IDOf(holder))
+	if err != nil || parsed.Version() != 7 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(binary.BigEndian.Uint64(parsed[:8]) >> 16))
 }
 
 // PublicID returns an identifier that distinguishes holders but cannot be used to release a lock.

@@ -32,6 +32,12 @@ type Reconnector interface {
 	Reconnect()
 }
 
+// Cluster is a [Node] that may consist of several servers.
+type Cluster interface {
+	// ShardOf returns a comparable value that identifies the server of key, or nil if that is unknown. It does no I/O.
+	ShardOf(key string) any
+}
+
 // Scanner is a [Node] that can enumerate its keys.
 type Scanner interface {
 	// Scan returns the keys that contain substring and that keep accepts, in no order and possibly more than once. It

@@ -2,14 +2,13 @@ package quorum
 
 import (
 	"context"
-	"errors"
 )
 
 // maxInflight bounds the operations in flight of each kind: acquires, releases, heartbeats and dequeues. More would
 // only fill the send queues and make healthy nodes appear unresponsive.
 const maxInflight = 512
 
-// limiter bounds the number of operations in flight. Each successful enter or tryEnter must be paired with a leave.
+// limiter bounds the number of operations in flight. Each successful enter must be paired with a leave.
 type limiter struct {
 	slots  chan struct{}
 	closed <-chan struct{}
@@ -30,21 +29,4 @@ func (l limiter) enter(ctx context.Context) bool {
 	return false
 }
 
-// tryEnter is like enter but does not block.
-func (l limiter) tryEnter() bool {
-	select {
-	case l.slots <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
 func (l limiter) leave() { <-l.slots }
-
-// notAdmitted returns the result of an operation that gave up waiting at a limiter.
-func (e *Engine) notAdmitted() Result {
-	r := e.newRound()
-	r.forceDecision(errors.New("not asked, as too many operations were under way: lock less at a time, or wait longer"))
-	return r.result(true)
-}

@@ -10,11 +10,11 @@ import (
 // Enqueue stores or renews the request's ticket on every node. It returns once a majority has accepted it or no longer
 // can. The result always has the votes; outstanding ones are unknown.
 func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
-	share, ok := e.heartbeats.enter(ctx, &req)
+	p, ok := e.heartbeats.enter(ctx, &req)
 	if !ok {
-		return e.notAdmitted()
+		return e.notAdmitted(nil)
 	}
-	defer e.heartbeats.leave(share)
+	defer e.heartbeats.leave(ctx, &p, false)
 	op := &node.Op{Kind: node.Enqueue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Ticket: req.Ticket}
 	r := e.startRound(op, nil)
 	res := r.wait(ctx, req.Timeout)
@@ -51,51 +51,4 @@ func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() 
 		}
 		return res
 	}
-}
-
-// Dequeue removes the request's ticket from every node. It does not wait.
-func (e *Engine) Dequeue(req Request) {
-	for i := range e.nodes {
-		e.DequeueAt(i, req)
-	}
-}
-
-// DequeueAt removes the request's ticket from node i. It does not wait.
-func (e *Engine) DequeueAt(i int, req Request) {
-	e.sendDequeue(i, &node.Op{Kind: node.Dequeue, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits}, req.Ticket)
-}
-
-// removeTicket removes the claim's ticket, if it has one, from node i. It does not wait.
-func (c *Claim) removeTicket(i int) {
-	if c.req.Ticket != nil {
-		c.engine.sendDequeue(i, c.newOp(node.Dequeue, 0), c.req.Ticket)
-	}
-}
-
-// sendDequeue removes a ticket from node i as soon as the limiter allows. It does not block. An abandoned ticket
-// expires by itself, so Drain waits only for the dequeues already admitted.
-func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {
-	op.Ticket = ticket
-	call := &node.Call{Op: op, Node: i, To: dequeueReceiver{e}}
-	e.addInflight(1)
-	if e.dequeues[i].tryEnter() {
-		e.nodes[i].Put(call)
-		return
-	}
-	go func() {
-		if e.dequeues[i].enter(context.Background()) {
-			e.nodes[i].Put(call)
-		} else {
-			e.EndOp()
-		}
-	}()
-}
-
-// dequeueReceiver ends a dequeue, whatever the reply.
-type dequeueReceiver struct{ engine *Engine }
-
-// Reply implements [node.Receiver].
-func (d dequeueReceiver) Reply(c *node.Call) {
-	d.engine.dequeues[c.Node].leave()
-	d.engine.EndOp()
 }

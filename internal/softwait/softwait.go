@@ -4,8 +4,33 @@ package softwait
 import (
 	"context"
 	"fmt"
+	"time"
 )
 
-// ErrExpired is the context cause of such a deadline. An adapter that sets it must call TryAcquire if the deadline ends
+// ErrExpired is the context cause of such a deadline. An adapter that sets one must call TryAcquire if the deadline ends
 // Acquire without evidence of contention. Observers then get the result of that call instead of a false outage.
 var ErrExpired = fmt.Errorf("%w", context.DeadlineExceeded)
+
+type limitKey struct{}
+
+type limit struct {
+	parent   context.Context
+	deadline time.Time
+}
+
+// WithTimeout returns a context with such a deadline.
+func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	l := limit{ctx, time.Now().Add(d)}
+	return context.WithDeadlineCause(context.WithValue(ctx, limitKey{}, l), l.deadline, ErrExpired)
+}
+
+// ForAttempts returns the context for the attempts of a wait. Such a deadline does not interrupt them, because it may be
+// shorter than a round trip: no attempt would ever show the callers of a contended lock that it is held.
+func ForAttempts(ctx context.Context) context.Context {
+	if deadline, ok := ctx.Deadline(); ok {
+		if l, ok := ctx.Value(limitKey{}).(limit); ok && l.deadline.Equal(deadline) {
+			return l.parent
+		}
+	}
+	return ctx
+}

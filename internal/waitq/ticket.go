@@ -80,7 +80,9 @@ func (w *waiter) forgetNumber() {
 // dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
 func (w *waiter) dequeue() {
 	w.leaveBacklog() // first, so that no renewal restores the ticket
-	w.manager.config.Engine.Dequeue(w.request(w.ticket))
+	if w.enqueued {
+		w.manager.config.Engine.Dequeue(w.request(w.ticket))
+	}
 	w.enqueued = false
 	w.passTurn()
 }

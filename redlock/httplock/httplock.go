@@ -133,7 +133,7 @@ type boundedLocker struct {
 
 func (b boundedLocker) Acquire(ctx context.Context) (*redlock.Lease, error) {
 	if b.maxWait > 0 {
-		waitCtx, cancel := context.WithTimeoutCause(ctx, b.maxWait, softwait.ErrExpired)
+		waitCtx, cancel := softwait.WithTimeout(ctx, b.maxWait)
 		defer cancel()
 		lease, err := b.Locker.Acquire(waitCtx)
 		if !errors.Is(err, context.DeadlineExceeded) || bridge.Redlock.IsHeld(err) {

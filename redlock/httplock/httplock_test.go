@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -343,6 +344,33 @@ func TestMiddleware_DistantMastersAreNoOutage(t *testing.T) {
 		detach()
 		if len(waiting) > 0 {
 			t.Errorf("%d waits have no AcquireEvent", len(waiting))
+		}
+	})
+}
+
+// A request that has waited in vain gets its answer at once. A last try would compete with all the others.
+func TestMiddleware_RefusesFloodPromptly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 120 * time.Millisecond
+		f := fakelock.New(t)
+		f.Hold("order:7")
+		for i := range 3 {
+			f.Node(i).Delay(roundTrip)
+		}
+		var requests sync.WaitGroup
+		for i := range 50 {
+			requests.Go(func() {
+				began := time.Now()
+				code := serve(t.Context(), f, "7", created).Code
+				if took := time.Since(began); code != http.StatusConflict || i > 2 && took > roundTrip+100*time.Millisecond {
+					t.Errorf("status %d after %v", code, took)
+				}
+			})
+			time.Sleep(10 * time.Millisecond)
+		}
+		requests.Wait()
+		if calls := len(f.Calls()); calls > 50+3 { // the first few have had no result to share
+			t.Errorf("%d calls", calls)
 		}
 	})
 }

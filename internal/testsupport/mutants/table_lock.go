@@ -138,7 +138,7 @@ var lockMutants = []mutant{
 	{"lease: a lease that expires during the fence check is returned", redlock + "fence.go",
 		"ls.client.clock.Since(res.Start) >= res.Validity", "false",
 		test(redlock, "TestFence_RejectedLeaseIsReleased")},
-	{"lease: a renewal waits for earlier ones", redlock + "renew.go",
+	{"lease: a renewal waits for earlier ones", redlock + "renewer.go",
 		"if !a.extension.Ready(now.Sub(a.at)) {", "if now.IsZero() {",
 		test(redlock, "TestAutoExtend_NoHeadOfLineBlocking")},
 

@@ -94,7 +94,7 @@ func (b *batch) send() {
 		time.AfterFunc(p.timeout()+b.skewedDelay(9, maxDelay-p.timeout()), func() { b.execute(b.calls) })
 		b.replyAt(b.deadline, errTimeout)
 	default:
-		time.AfterFunc(drift.TimerDelay(b.outbound), b.arrive)
+		time.AfterFunc(drift.TimerDelay(b.outbound), b.awaitTurn)
 	}
 }
 

@@ -7,7 +7,7 @@
 // or reaches a limit of docs/algorithm.md; see assumptions.go.
 //
 // Clients are built as in production, so those with one or two guarded masters check them while idle. Half of the plans
-// also use the roster.
+// also use the roster, and one in 40 overloads its masters.
 //
 //	make sim SEEDS=20000  # new schedules, a fifth of each kind
 //	make mutants          # check that the tests detect injected bugs

@@ -39,7 +39,7 @@ func (g *generator) addEnvironment(p *Plan) {
 		g.planBareMajority(p)
 	case p.Guard:
 		g.addRestarts(p, g.upTo(3*time.Second), g.IntN(p.Nodes), g.IntN(4))
-	case g.oneIn(5): // the limit "A client without the guard": a master stays down until its locks expire
+	case g.oneIn(5): // the limit "A client without the restart guard": a master stays down until its locks expire
 		p.Faults = append(p.Faults, Fault{
 			At: g.upTo(3 * time.Second), For: p.longestTTL(-1) + 100*ms, Kind: Wipe, Node: g.IntN(p.Nodes),
 		})

@@ -34,6 +34,10 @@ func Generate(kind string, seed uint64) *Plan {
 	for range p.Nodes {
 		p.Rates = append(p.Rates, g.rate())
 	}
+	if mix(seed, 1)%40 == 0 { // likewise
+		g.planOverload(p)
+		return p
+	}
 	if g.oneIn(40) {
 		g.planBurst(p)
 		return p

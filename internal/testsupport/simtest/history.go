@@ -277,6 +277,7 @@ func (h *History) recordLoss(a *acquisition, cause error) {
 		a.free = h.now() + a.longestTTL
 	}
 	h.checkLoss(a, cause)
+	h.checkSurvival(a, cause)
 }
 
 func (h *History) recordDowngrade(a *acquisition) {

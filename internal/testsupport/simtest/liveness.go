@@ -55,6 +55,9 @@ func (h *History) checkOrder(a *acquisition) {
 // checkProgress checks liveness: the caller did not wait long for a lock that was free and reachable. The caller holds
 // mu.
 func (h *History) checkProgress(a *acquisition) {
+	if h.plan.Cost > 0 { // I9 excepts overload
+		return
+	}
 	outage, bound := h.outageUntil(), h.idleBound()
 	if h.plan.Loss > heavyLoss {
 		outage = max(outage, h.lostQuorum[a.client])

@@ -3,6 +3,7 @@ package simtest
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
@@ -28,10 +29,13 @@ type network struct {
 	start   time.Time
 	masters []*memnode.Master
 	history *History
+
+	mu        sync.Mutex
+	busyUntil []time.Duration // by master: see Plan.Cost
 }
 
 func newNetwork(p *Plan, history *History) *network {
-	n := &network{plan: p, start: history.start, history: history}
+	n := &network{plan: p, start: history.start, history: history, busyUntil: make([]time.Duration, p.Nodes)}
 	for i := range p.Nodes {
 		m := memnode.NewMaster(fmt.Sprintf("n%d", i+1))
 		m.ClockRate(p.Rates[i])

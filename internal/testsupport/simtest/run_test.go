@@ -236,3 +236,11 @@ func difference(a, b string) string {
 	}
 	return "one is longer"
 }
+
+// Only a few seeds have an overload, so the default ones would miss it.
+func TestRun_SurvivesOverload(t *testing.T) {
+	p := firstPlan(t, func(p *simtest.Plan) bool { return p.Cost > 0 && p.Nodes == 3 })
+	if violations := simtest.Run(t, p).Violations(); len(violations) > 0 {
+		t.Error(violations)
+	}
+}

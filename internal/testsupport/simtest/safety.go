@@ -140,7 +140,7 @@ func (h *History) checkErrorClass(a *acquisition, err error) {
 	switch {
 	case !held && !outage && !closed || held && outage:
 		h.violatef("I7: %v is told neither of contention nor of an outage, or of both: %v", a, err)
-	case outage && h.plan.Loss == 0 && h.now()-a.called > 2*h.plan.timeout() &&
+	case outage && h.plan.Loss == 0 && h.plan.Cost == 0 && h.now()-a.called > 2*h.plan.timeout() &&
 		h.plan.keptQuorum(a.client, a.called-maxBackoff, h.now()):
 		h.violatef("I7: %v is told of an outage, and there was none: %v", a, err)
 	case held && h.now()-a.called > 2*time.Second && h.plan.isolated(a.client, a.called-h.plan.timeout(), h.now()):

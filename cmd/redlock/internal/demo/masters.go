@@ -31,7 +31,7 @@ var faults = []struct {
 		func(m *memnode.Master) { m.Delay(slowRoundTrip) }, func(m *memnode.Master) { m.Delay(0) },
 	},
 	{"frozen", "it answers nothing, and executes everything later", (*memnode.Master).Freeze, (*memnode.Master).Thaw},
-	{"wiped", "it restarts empty, and does not vote for a while", restartEmpty, func(*memnode.Master) {}},
+	{"wiped", "it restarts empty, and is quarantined", restartEmpty, func(*memnode.Master) {}},
 }
 
 func restartEmpty(m *memnode.Master) {

@@ -88,7 +88,7 @@ func TestCheckQuarantines(t *testing.T) {
 		"lengthened": {1, "a old 1 3600000", 30 * time.Second,
 			[]string{"lengthened it to 1h0m0s with a greater WithMaxTTL than the 1m0s", procedure}, []string{"Nothing needs repair"}},
 		"three masters":    {3, "a told 1 110000", 100 * time.Second, []string{"Restart no master until"}, []string{"docs/", "too few"}},
-		"an old long lock": {3, "a told 1 3600000", time.Hour, []string{"#restarts"}, []string{procedure}},
+		"an old long lock": {3, "a told 1 3600000", time.Hour, []string{"#clearing-a-quarantine-of-hours"}, []string{procedure}},
 	} {
 		s := healthySurvey(tt.masters)
 		s.Nodes[0].Silent, s.Servers[0].Stored = tt.left, tt.stored

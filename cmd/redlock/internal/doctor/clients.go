@@ -48,7 +48,7 @@ func noteMaxTTL(s *survey) []finding {
 	}
 	return []finding{{
 		problem:     "the clients disagree on WithMaxTTL: " + strings.Join(settings, ", "),
-		consequence: "A restart pauses all of them for the longest, and may not protect a lock that outlasts the shortest.",
+		consequence: "A quarantine lasts for the longest, and may not protect a lock that outlasts the shortest.",
 		advice:      "Give all clients the same REDLOCK_MAX_TTL.",
 	}}
 }
@@ -78,7 +78,7 @@ func printClients(out io.Writer, entries []*roster.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	rows := [][]string{{"LAST CLIENT", "SEEN", "VERSION", "GUARD", "MASTERS"}}
+	rows := [][]string{{"LAST CLIENT", "SEEN", "VERSION", "QUARANTINE", "MASTERS"}}
 	for _, e := range roster.Distinct(entries) {
 		masters := strings.Join(e.Nodes, ",")
 		if e.Disjoint {

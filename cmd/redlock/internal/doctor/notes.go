@@ -27,7 +27,7 @@ func noteFirstUse(s *survey) []finding {
 		problem: "no client has used the restart guard on this master since it was last empty",
 		consequence: fmt.Sprintf("The first one will be granted no lock for up to %v, "+
 			"because a new master looks like one that has lost its locks.", s.config.MaxTTL),
-		advice: "To take that pause ahead of a deployment, run redlock doctor --wait with these settings.",
+		advice: "To get that quarantine over with before a deployment, run redlock doctor --wait with these settings.",
 	}}
 }
 
@@ -53,7 +53,7 @@ func noteGuard(s *survey) []finding {
 		return []finding{{
 			problem:     "the restart guard is off",
 			consequence: "A master that is restarted, flushed or replaced by a replica can grant a held lock again.",
-			advice:      "Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to pause locking for that long instead.",
+			advice:      "Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to quarantine it for that long instead.",
 		}}
 	}
 }

@@ -35,7 +35,7 @@ func checkQuarantines(s *survey) (all []finding) {
 				s.clientWithGreaterMaxTTL(), length, s.config.MaxTTL)
 			f.advice = "To end it safely, see docs/operations.md#ending-a-lengthened-quarantine."
 		case h.Silent > s.config.LongestQuarantine():
-			f.advice = "It exceeds twice --max-ttl: see docs/operations.md#restarts."
+			f.advice = "It exceeds twice --max-ttl: see docs/upgrading.md#clearing-a-quarantine-of-hours."
 		}
 		all = append(all, f)
 	}

@@ -83,7 +83,7 @@ func TestStatus_ShowsQuarantine(t *testing.T) {
 	restart()
 	sh.Expect(cli.ExitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
 	sh.Expect(2, `too few masters vote`, "doctor")
-	sh.Expect(cli.ExitNoQuorum, `does not vote for another`, "run", "--wait", "10ms", "job", "--", "true")
+	sh.Expect(cli.ExitNoQuorum, `quarantined for another`, "run", "--wait", "10ms", "job", "--", "true")
 	sh.Expect(2, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`,
 		"doctor", "--wait", "100ms")
 	restart()

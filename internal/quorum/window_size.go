@@ -1,0 +1,90 @@
+package quorum
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// A window that nobody waits for has restingWindow places, or more for distant nodes: all at restingRoundTrip.
+	restingWindow    = 8
+	restingRoundTrip = 80 * time.Millisecond
+	// The bounds of the time that acquires may add to a round trip by queuing on the nodes. The lower one keeps jitter
+	// from shrinking the window of callers that have little time.
+	minQueueDelay = 25 * time.Millisecond
+	maxQueueDelay = 125 * time.Millisecond
+	// minPeriod is the least time for which measurements are remembered.
+	minPeriod = time.Second
+
+	forever = time.Duration(math.MaxInt64)
+)
+
+// windowSize decides how many acquires may be in flight, as TCP's congestion control does. It grows until the round trip
+// exceeds a target, and is then halved.
+//
+// The target is the base round trip plus an allowance. The base is the minimum of the recent round trips, so that it
+// follows a lasting rise in latency. Halving keeps it from following the queue on the nodes too: it then stays at half
+// of the target, which therefore at most doubles.
+type windowSize struct {
+	size    int
+	average time.Duration // of the last few round trips
+	fastest time.Duration // of all round trips
+
+	periodEnd    time.Time
+	periodMin    time.Duration // the fastest round trip of this period
+	previousMin  time.Duration // that of the last period that had one
+	peak         int           // the most in flight during this period
+	wasExhausted bool          // a caller had to wait during this period
+}
+
+func newWindowSize() windowSize {
+	return windowSize{size: maxInflight, fastest: forever, periodMin: forever, previousMin: forever}
+}
+
+// sample is the measurement of one acquire.
+type sample struct {
+	roundTrip time.Duration // until a majority had voted, even if its caller had given up
+	timeout   time.Duration
+	budget    time.Duration // how long its caller was prepared to wait in all
+	inflight  int           // at that time
+}
+
+// observe adapts the size to a measurement. It grows only if callers are waiting.
+func (s *windowSize) observe(m sample, hasWaiters bool) {
+	capped := min(m.roundTrip, m.timeout)
+	s.periodMin, s.fastest = min(s.periodMin, capped), min(s.fastest, capped)
+	s.average += (capped - s.average) / 8
+	base := min(s.periodMin, s.previousMin, m.timeout)
+	target := base + min(maxQueueDelay, (m.timeout-base)/4, max(minQueueDelay, (m.budget-base)/4))
+	fitting := func(roundTrip time.Duration) int { // so many would meet the target
+		return int(min(time.Duration(m.inflight)*target/max(roundTrip, 1), 2*maxInflight))
+	}
+	switch {
+	case m.roundTrip > target:
+		s.shrink(fitting(m.roundTrip) / 2)
+	case hasWaiters && s.size <= fitting(max(m.roundTrip, s.average)): // under a CPU limit, some replies come at once
+		s.size = min(s.size+1, maxInflight)
+	}
+}
+
+func (s *windowSize) shrink(size int) { s.size = max(1, min(s.size, size)) }
+
+// advance starts a new period if one is due. If the window was large enough, it gets a size that suits the load: unused
+// places would let a spike through, and too few would delay a burst.
+func (s *windowSize) advance(now time.Time) {
+	if now.Before(s.periodEnd) {
+		return
+	}
+	if now.Sub(s.periodEnd) > minPeriod { // the client was idle
+		s.peak, s.wasExhausted = 0, false
+	}
+	if !s.wasExhausted && s.fastest != forever {
+		distant := int(min(s.fastest, restingRoundTrip) * maxInflight / restingRoundTrip)
+		s.size = min(max(restingWindow, distant, 2*s.peak), maxInflight)
+	}
+	if s.periodMin != forever {
+		s.previousMin, s.periodMin = s.periodMin, forever
+	}
+	s.peak, s.wasExhausted = 0, false
+	s.periodEnd = now.Add(max(minPeriod, 4*s.average)) // long enough for the size to grow and be halved
+}

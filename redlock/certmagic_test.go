@@ -1,0 +1,25 @@
+package redlock_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+func TestCertLocks_UnlockSparesSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		locks, second := &CertLocks{Client: fake.Client()}, make(chan error)
+		locktest.WantErr(t, locks.Lock(t.Context(), "a"), nil)
+		fake.Lose("a")
+		go func() { second <- locks.Lock(t.Context(), "a") }()
+		synctest.Wait()
+		locktest.WantErr(t, locks.Unlock(t.Context(), "a"), redlock.ErrLeaseLost)
+		locktest.WantErr(t, <-second, nil)
+		locktest.WantTry(t, fake.Client().Mutex("a"), redlock.ErrHeld)
+		locktest.WantErr(t, locks.Unlock(t.Context(), "a"), nil)
+	})
+}

@@ -20,6 +20,9 @@ import (
 )
 
 func main() {
+	if runLimiter() {
+		return
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := bench(ctx, os.Args[1:])
 	stop()
@@ -49,6 +52,9 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if p.waiters > 0 {
 		return drainQueues(ctx, out, p.waiters)
 	}
+	if p.overload {
+		return overload(ctx, out, p.overloadPlot)
+	}
 	results, err := p.execute(ctx, out)
 	if err != nil {
 		return err
@@ -71,7 +77,8 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if err := p.look(ctx, out); err != nil {
 		return err
 	}
-	return errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3))
+	return errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3),
+		overload(ctx, out, p.overloadPlot))
 }
 
 // A plan has the settings from the command line.
@@ -83,6 +90,9 @@ type plan struct {
 	check    bool
 	plot     string
 	waiters  int
+
+	overload     bool
+	overloadPlot string
 }
 
 func parse(args []string) (*plan, error) {
@@ -95,6 +105,8 @@ func parse(args []string) (*plan, error) {
 	flags.BoolVar(&p.check, "check", false, "measure only counts, and exit with 1 if one exceeds its limit; requires valgrind")
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
+	flags.BoolVar(&p.overload, "overload", false, "measure only throughput against offered load")
+	flags.StringVar(&p.overloadPlot, "overload-plot", "", "write an SVG of throughput against offered load to `FILE`")
 	_ = flags.Parse(args) // ends the program if it fails
 	if p.check && flags.NFlag() > 1 {
 		return nil, errors.New("-check takes no other flags")

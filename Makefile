@@ -101,8 +101,8 @@ compat: $(APIDIFF) $(RELEASES:%=.bin/releases/%) ## Compare API and behavior wit
 	cd integration && go test -vet=off -count=1 -parallel=4 -timeout 30m -tags compat $(TESTFLAGS) ./compat
 
 .PHONY: nightly
-nightly: ## Run the long checks: long, manual, servers, go-redis, costs, mutants, sim, soak and fuzz
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long manual servers go-redis costs mutants sim soak fuzz
+nightly: ## Run the long checks: long, manual, servers, go-redis, costs, mutants, sim, soak, fuzz and snapshot
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long manual servers go-redis costs mutants sim soak fuzz snapshot
 
 .PHONY: long
 long: ## Run the library's tests at full size, on every primitive
@@ -159,6 +159,15 @@ lint: $(GOLANGCI) $(ACTIONLINT) ## Lint all modules and workflows, and check eve
 release-check: race lint cross compat ## Check what a release needs besides make test
 	@go test ./docs
 	cd integration && go test ./examples
+
+.PHONY: snapshot
+snapshot: .bin/goreleaser ## Build the archives of a release in .bin/dist, and run the command from one of them
+	@.bin/goreleaser/bin/goreleaser release --snapshot --clean
+	cd .bin/dist
+	shasum --algorithm 256 --check checksums.txt
+	tar -xzf redlock_*_$$(go env GOOS)_$$(go env GOARCH).tar.gz redlock
+	./redlock version
+	./redlock demo --for 2s
 
 # The binaries are discarded, so optimization is off.
 .PHONY: cross
@@ -221,8 +230,8 @@ costs: ## Check the instructions, commands and allocations per lock; requires va
 	@cd bench && go run . -check
 
 .PHONY: bench
-bench: ## Compare speed with other libraries (module bench/), and write docs/speed.svg
-	@cd bench && go run . -plot ../docs/speed.svg
+bench: ## Compare speed with other libraries (module bench/), and write the plots in docs/
+	@cd bench && go run . -plot ../docs/speed.svg -overload-plot ../docs/overload.svg
 
 # go test fuzzes one target at a time, so first each package lists its targets.
 #
@@ -268,3 +277,7 @@ cover: ## Run all tests and print the coverage of the whole module (COVERPROFILE
 	@command -v micromamba >/dev/null || { echo 'micromamba is required to install $*' >&2; exit 1; }
 	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge $(subst @,=,$*)
 	ln -s bin/$(firstword $(subst @, ,$*)) $@
+
+.bin/goreleaser:
+	@command -v micromamba >/dev/null || { echo 'micromamba is required to install GoReleaser' >&2; exit 1; }
+	micromamba create --quiet --yes --prefix "$(CURDIR)/$@" --override-channels --channel conda-forge 'goreleaser=2'

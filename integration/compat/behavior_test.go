@@ -101,16 +101,16 @@ func (o outcome) changeFrom(before outcome) string {
 	return ""
 }
 
-// upgradeNotes returns the sections of the changelog that apply to the users of a release, with white space collapsed.
+// upgradeNotes returns the sections of docs/upgrading.md that apply to the users of a release, with white space collapsed.
 func upgradeNotes(t *testing.T, release string) string {
 	t.Helper()
-	changelog, err := os.ReadFile(filepath.Join(currentTree, "CHANGELOG.md"))
+	page, err := os.ReadFile(filepath.Join(currentTree, "docs", "upgrading.md"))
 	must(t, err)
-	later, rest, found := strings.Cut(string(changelog), "\n### From "+release)
+	later, rest, found := strings.Cut(string(page), "\n## From "+release)
 	if !found {
 		return ""
 	}
-	own, _, _ := strings.Cut(rest, "\n### ")
+	own, _, _ := strings.Cut(rest, "\n## ")
 	return strings.Join(strings.Fields(later+own), " ")
 }
 

@@ -63,7 +63,7 @@ var faults = []fault{
 	{name: "busy with a script", begin: (*masters.Master).Occupy, end: (*masters.Master).Interrupt, most: lost},
 	{name: "forbids scripts", begin: (*masters.Master).Forbid, end: (*masters.Master).Allow, most: lost},
 	{
-		name: "replaced by its replica (Sentinel)", start: masters.StartWatched, begin: func(m *masters.Master) { m.Failover(); m.Kill() }, end: func(*masters.Master) {},
+		name: "replaced by its replica (planned failover)", start: masters.StartWatched, begin: func(m *masters.Master) { m.Failover(); m.Kill() }, end: func(*masters.Master) {},
 		most: kept, only: works, forgets: true,
 	},
 	{name: "has a hung Sentinel", start: masters.StartWatched, begin: (*masters.Master).PauseSentinel, end: (*masters.Master).ResumeSentinel, most: works},
@@ -77,7 +77,7 @@ type spread struct {
 
 func (s spread) String() string {
 	if !s.guarded {
-		return fmt.Sprintf("%d of %d, no guard", s.ill, s.of)
+		return fmt.Sprintf("%d of %d, no restart guard", s.ill, s.of)
 	}
 	return fmt.Sprintf("%d of %d", s.ill, s.of)
 }

@@ -72,7 +72,7 @@ func (tb *table) write(t *testing.T, file string) {
 		}
 		fmt.Fprintf(&text, "| %s |%s\n", f.name, order[0])
 		for _, row := range order[1:] {
-			fmt.Fprintf(&text, "| … but for %s |%s\n", strings.Join(rows[row], " and "), row)
+			fmt.Fprintf(&text, "| %s (%s) |%s\n", f.name, strings.Join(rows[row], " and "), row)
 		}
 	}
 	if err := os.WriteFile(file, []byte(text.String()+footnote), 0o644); err != nil {

@@ -43,11 +43,7 @@ func TestOneMaster_FirstPauseTakenAhead(t *testing.T) {
 			d := deployment{urls: redistest.URLs(startMasters(t, 1))}
 			script := page(t, path).find(t, "((?:export .*\n)*redlock doctor [^`\n]*--wait[^`\n]*)")[0]
 			d.run(t, regexp.MustCompile(`REDLOCK_NODES=\S+`).ReplaceAllString(script, "REDLOCK_NODES="+d.urls[0]))
-			prefix := "lock"
-			if path == "docs/coming-from.md" {
-				prefix = ""
-			}
-			_, err := d.open(t, redlock.WithKeyPrefix(prefix)).Mutex("job").TryAcquire(t.Context())
+			_, err := d.open(t, redlock.WithKeyPrefix("")).Mutex("job").TryAcquire(t.Context())
 			must(t, err)
 		})
 	}

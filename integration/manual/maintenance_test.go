@@ -65,7 +65,11 @@ func TestChangingMasters_KeepsMutualExclusion(t *testing.T) {
 				after := deploy(list)
 				wantHeld(t, after.Mutex(oldName))
 				acquire(t, after.Mutex(newName))
-				wantHeld(t, before.Mutex(newName))
+				if len(list) == 1 { // for the old processes, a lock on one of two masters is a split vote
+					wantRefused(t, before.Mutex(newName), redlock.ErrUndecided)
+				} else {
+					wantHeld(t, before.Mutex(newName))
+				}
 				before = after
 			}
 		})

@@ -200,11 +200,16 @@ func acquire(t *testing.T, lock redlock.Locker) *redlock.Lease {
 
 func wantHeld(t *testing.T, lock redlock.Locker) {
 	t.Helper()
-	redistest.Eventually(t, "the lock is reported as held", func() bool {
+	wantRefused(t, lock, redlock.ErrHeld)
+}
+
+func wantRefused(t *testing.T, lock redlock.Locker, want error) {
+	t.Helper()
+	redistest.Eventually(t, "the lock is refused: "+want.Error(), func() bool {
 		_, err := lock.TryAcquire(t.Context())
 		if err == nil {
 			t.Fatal("a held lock was granted again")
 		}
-		return errors.Is(err, redlock.ErrHeld)
+		return errors.Is(err, want)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -78,7 +79,10 @@ func TestMigration_DefaultPrefixGivesTwoHolders(t *testing.T) {
 // startRedis starts a master and its Sentinel, and returns a function that creates clients for them.
 func startRedis(t *testing.T) (connect func() *redis.Client) {
 	t.Helper()
-	sentinel, _ := redistest.StartSentinel(t, redistest.Start(t, 1)...)
+	master := redistest.Start(t, 1)[0]
+	runID := master.DB.InfoMap(t.Context(), "server").Item("Server", "run_id")
+	master.DB.Set(t.Context(), node.RecordKey(""), runID, 0) // as after redlock doctor --wait
+	sentinel, _ := redistest.StartSentinel(t, master)
 	return func() *redis.Client {
 		rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m0", SentinelAddrs: []string{sentinel}})
 		t.Cleanup(func() { rdb.Close() })

@@ -46,14 +46,15 @@ func migrated(client *redlock.Client) service {
 	}
 }
 
-// guideClient runs the guide's code block. The tests of the manual keep the two identical.
+// guideClient runs the README's code block. The tests of the manual keep the two identical.
 func guideClient(t *testing.T, rdb *redis.Client) *redlock.Client {
 	t.Helper()
 	client, err := redlock.New([]*redis.Client{rdb},
 		redlock.WithKeyPrefix(""),
 		redlock.WithTTL(8*time.Second),
 		redlock.WithWait(5*time.Second),
-		redlock.WithFenceIdleTTL(10*time.Minute),
+		redlock.WithRestartGuard(true),
+		redlock.WithMaxTTL(8*time.Second),
 	)
 	if err != nil {
 		t.Fatal(err)

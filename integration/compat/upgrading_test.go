@@ -15,9 +15,9 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// TestChangelog_ClearsQuarantineOfHours causes such a quarantine with the last release that can, and runs the commands
-// of the changelog's procedure.
-func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
+// TestUpgrading_ClearsQuarantineOfHours causes such a quarantine with the last release that can, and runs the commands
+// of the procedure in docs/upgrading.md.
+func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 	const release = "55f0acc"
 	trees := releaseTrees(t)
 	i := slices.IndexFunc(trees, func(dir string) bool { return filepath.Base(dir) == release })
@@ -36,7 +36,7 @@ func TestChangelog_ClearsQuarantineOfHours(t *testing.T) {
 	commands := regexp.MustCompile("```sh (redis-cli .*?) ```.*?`(redlock doctor .*?)`").
 		FindStringSubmatch(upgradeNotes(t, release))
 	if commands == nil {
-		t.Fatal("the changelog has no such procedure")
+		t.Fatal("docs/upgrading.md has no such procedure")
 	}
 
 	run(old, "redlock run --min-hold 5h job -- true")

@@ -162,7 +162,7 @@ func TestRestartGuard_SetByFlagOrVariable(t *testing.T) {
 		s.DB.FlushAll(t.Context())
 	}
 	sh.Setenv("REDLOCK_RESTART_GUARD", "false")
-	sh.Expect(cli.ExitNoQuorum, "does not vote", "run", "--restart-guard", "on", "--wait", "10ms", "job", "--", "true")
+	sh.Expect(cli.ExitNoQuorum, "quarantined for another", "run", "--restart-guard", "on", "--wait", "10ms", "job", "--", "true")
 	sh.Expect(2, "too few masters vote", "doctor", "--restart-guard", "auto")
 	sh.Expect(0, "", "run", "--wait", "0", "job", "--", "true")
 	sh.Expect(1, "append-only", "doctor")

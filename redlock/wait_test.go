@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -244,6 +245,7 @@ func TestWaiters_ParkedOnesNoticeExpiry(t *testing.T) {
 					t.Error(err)
 				}
 			})
+			synctest.Wait() // simultaneous readers may be told too high a position, and would retry that much later
 		}
 		readers.Wait()
 	})

@@ -72,8 +72,7 @@ func Open(urls []string, opts ...ClientOption) (*Client, error) {
 // the masters' addresses, separated by commas or white space. The other variables are optional; see docs/operations.md.
 // Options take precedence over the environment.
 //
-// Values are trimmed, and an empty value counts as unset. For keys without a prefix, set
-// REDLOCK_NO_KEY_PREFIX=true.
+// Values are trimmed, and an empty value counts as unset. For keys without a prefix, set REDLOCK_NO_KEY_PREFIX=true.
 //
 // The error matches [ErrInvalid] if a variable is invalid or ambiguous, such as rediss://a:1,b:2 or a key prefix with a
 // trailing comment, and in the cases listed for Open. It names the variable and never contains a password.

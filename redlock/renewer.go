@@ -63,8 +63,8 @@ func (r *renewer) run() {
 	}
 }
 
-// dequeue returns as many leases as limit allows. If there are none and none is in flight, the calling
-// goroutine must exit.
+// dequeue returns as many leases as limit allows. If there are none and none is in flight, the calling goroutine must
+// exit.
 func (r *renewer) dequeue(inflight, limit int) []*Lease {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -58,14 +58,13 @@ func (c *Client) warnIfLong(ttl, minHold time.Duration) {
 	if max(ttl, minHold) <= maxTTL || !c.config.guardActive() {
 		return
 	}
-	topic, message := dispatch.Advice, "redlock: a lock lasts longer than WithMaxTTL; "
+	const problem = "redlock: a lock lasts longer than WithMaxTTL; "
+	topic, message := dispatch.Advice, problem+"a restart of the master can end its minimum hold early"
 	switch {
 	case len(c.engine.Nodes()) > 1:
-		message += "it is protected against a loss of data only while another master that has it can be reached"
+		message = problem + "it is protected against a loss of data only while another master that has it can be reached"
 	case ttl > maxTTL:
-		topic, message = dispatch.Danger, message+"a restart of the master can give it two holders"
-	default:
-		message += "a restart of the master can end its minimum hold early"
+		topic, message = dispatch.Danger, problem+"a restart of the master can give it two holders"
 	}
 	c.config.logs.WarnOnce(topic, message, slog.Duration("lasts", max(ttl, minHold)), slog.Duration("maxTTL", maxTTL))
 }

@@ -1,8 +1,6 @@
 package quorum
 
-import (
-	"context"
-)
+import "context"
 
 // maxInflight bounds the operations in flight of each kind: acquires, releases, heartbeats and dequeues. More would
 // only fill the send queues and make healthy nodes appear unresponsive.

@@ -26,13 +26,13 @@ type Report struct {
 // If guard is not the engine's, Probe only looks: it reports what clients with that guard would find.
 func (e *Engine) Probe(ctx context.Context, guard *node.RestartGuard) []Report {
 	op := &node.Op{Kind: node.Probe, Guard: guard, Floor: e.clock.Now().Wall.UnixMicro()}
-	first, _ := e.Broadcast(ctx, op, e.checkTimeout) // connects, which must not count as latency
+	first, _ := e.Broadcast(ctx, op, e.nodeTimeout) // connects, which must not count as latency
 	guarded := guard == e.guard
 	if guarded {
 		e.endDueQuarantines(ctx, first)
 	}
 	began := time.Now()
-	votes, took := e.Broadcast(ctx, op, e.checkTimeout)
+	votes, took := e.Broadcast(ctx, op, e.nodeTimeout)
 	reports := make([]Report, len(votes))
 	for i, v := range votes {
 		r := &reports[i]
@@ -62,9 +62,9 @@ func (e *Engine) endDueQuarantines(ctx context.Context, probed []node.Vote) {
 	}
 	switch {
 	case allNew(probed):
-		e.awaitQuarantine(ctx, bootstrapRounds*e.checkTimeout)
+		e.awaitQuarantine(ctx, bootstrapRounds*e.nodeTimeout)
 	case slices.ContainsFunc(probed, isOverdue):
-		e.awaitQuarantine(ctx, e.checkTimeout)
+		e.awaitQuarantine(ctx, e.nodeTimeout)
 	}
 }
 

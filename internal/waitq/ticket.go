@@ -77,7 +77,7 @@ func (w *waiter) forgetNumber() {
 	clear(w.numbered)
 }
 
-// dequeue removes the ticket from the masters. It passes the turn, as the next caller may find a quorum sooner.
+// dequeue removes the ticket if masters may have it. It passes the turn, as the next caller may find a quorum sooner.
 func (w *waiter) dequeue() {
 	w.leaveBacklog() // first, so that no renewal restores the ticket
 	if w.enqueued {

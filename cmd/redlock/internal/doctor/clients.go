@@ -67,7 +67,7 @@ func guardSettings(entries []*roster.Entry) (settings []string) {
 
 // formatGuard returns the WithMaxTTL of e, or "off".
 func formatGuard(e *roster.Entry) string {
-	if e.MaxTTL == 0 {
+	if !e.Guarded() {
 		return "off"
 	}
 	return e.MaxTTL.String()

@@ -46,7 +46,7 @@ func takeSurvey(ctx context.Context, config *cli.Config, client *redlock.Client)
 	}
 	s.leftovers, _ = findLeftovers(ctx, client, s.Nodes, config.MaxTTL) // checkMasters reports an unusable master
 	s.namespaces = findNamespaces(ctx, config, s.Nodes)
-	s.Clients()
+	s.Clients() // reads the cards now, so that the checks do no I/O
 	return s, nil
 }
 

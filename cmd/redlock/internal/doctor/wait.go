@@ -19,7 +19,7 @@ const votePollInterval = 500 * time.Millisecond
 
 // noGuardNote explains the limit of --wait without the restart guard.
 const noGuardNote = `note: these settings do not turn the restart guard on, so doctor can neither start nor end a quarantine
-  If your clients use the guard, add --restart-guard on and their --max-ttl. Otherwise add --restart-guard off.`
+  If your clients use it, add --restart-guard on and their --max-ttl. Otherwise add --restart-guard off.`
 
 // awaitVoting blocks until all masters vote, and fails if a further restart would spread a leftover lock.
 func (o *options) awaitVoting(ctx context.Context, out io.Writer, progress *progress) error {

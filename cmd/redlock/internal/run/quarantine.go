@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/cli"
@@ -51,6 +50,5 @@ func timeToQuorum(ctx context.Context, client *redlock.Client) (remaining time.D
 	if len(nodes) == 0 { // ctx is done, which the next attempt reports
 		return 0, true
 	}
-	slices.Sort(quarantines)
-	return quarantines[quorum.Size(len(nodes))-1], true
+	return quorum.MajorityBy(quarantines), true
 }

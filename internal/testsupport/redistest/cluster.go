@@ -2,6 +2,7 @@ package redistest
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -28,7 +29,8 @@ func StartCluster(tb testing.TB, n int, args ...string) ([]*Server, *redis.Clust
 	}
 	for _, s := range servers {
 		Eventually(tb, "the cluster is up for "+s.Addr, func() bool {
-			return strings.Contains(s.DB.ClusterInfo(ctx).Val(), "cluster_state:ok")
+			info := s.DB.ClusterInfo(ctx).Val() // without full coverage, the state is ok before all slots are known
+			return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, fmt.Sprint("cluster_slots_ok:", clusterSlots))
 		})
 	}
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{servers[0].Addr}})

@@ -184,6 +184,31 @@ func TestOverload_KeepsThroughputAndLeases(t *testing.T) {
 	}
 }
 
+// One acquire and one release from each of these clients take the master longer than the node timeout.
+func TestOverload_SpacesAcquiresOfManyClients(t *testing.T) {
+	clients := locktest.Size(200, 50)
+	capacity, do := 3*clients, withDeadline(time.Second, overloadLocks["mutex"])
+	runFleet(t, 1, clients, func(t *testing.T, fl *fleet) {
+		lost := fl.hold(10)
+		fl.offer(capacity/2, 3*time.Second, do)
+		fl.masters[0].Capacity(2 * capacity)
+		fl.offer(2*capacity, 2*time.Second, do)
+		const long = 10 // seconds
+		rush := fl.offer(2*capacity, long*time.Second, do)
+		fl.offer(capacity*7/10, 4*time.Second, do)
+		fl.offer(8*capacity, time.Second, do)
+		fl.offer(capacity*7/10, 4*time.Second, do)
+		first := fl.names
+		after := fl.offer(capacity*7/10, time.Second, do)
+		fl.callers.Wait()
+		share := float64(rush.Load()) / long / float64(capacity)
+		if share < 0.8 || lost() > 0 || int(after.Load()) < (fl.names-first)*9/10 {
+			t.Errorf("%.2f of the capacity; %d leases lost; after a spike, %d of %d requests served",
+				share, lost(), after.Load(), fl.names-first)
+		}
+	})
+}
+
 // The base round trip must not follow the queue on the master, which would then grow until it reaches the timeout.
 func TestOverload_KeepsQueueShort(t *testing.T) {
 	runFleet(t, 1, 3, func(t *testing.T, fl *fleet) {

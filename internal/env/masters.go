@@ -10,6 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/redquorum/locks/internal/patience"
 )
 
 // Master holds the connection options of one master. Exactly one of Server, Sentinel and Cluster is set.
@@ -118,7 +120,9 @@ func (m Master) NewClient(timeout time.Duration) redis.UniversalClient {
 		opt.MaintNotificationsConfig = &maintnotifications.Config{ // they would relax the timeouts
 			Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone,
 		}
-		return redis.NewClusterClient(&opt)
+		cluster := redis.NewClusterClient(&opt)
+		cluster.OnNewNode(func(c *redis.Client) { c.AddHook(patienceHook{patience.New(timeout)}) })
+		return cluster
 	default:
 		return redis.NewClient(m.Server)
 	}

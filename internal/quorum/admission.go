@@ -93,11 +93,11 @@ func (a *admission) enter(ctx context.Context, req *Request) (p permit, ok bool)
 // leave ends an operation. One that its caller has abandoned keeps its place for another round trip, as the nodes have
 // yet to run and undo it. Otherwise callers that give up at once could send without a limit.
 func (a *admission) leave(ctx context.Context, p *permit, abandoned bool) {
+	var delay time.Duration
 	if abandoned {
-		time.AfterFunc(p.window.recordGiveUp(ctx, p.caller), p.window.leave)
-	} else {
-		p.window.leave()
+		delay = p.window.recordGiveUp(ctx, p.caller)
 	}
+	p.window.leave(delay)
 	if p.share != nil {
 		p.share.leave()
 		a.release(p.share)

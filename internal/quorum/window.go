@@ -88,7 +88,7 @@ func (w *window) enter(ctx context.Context, c caller, closed <-chan struct{}) ve
 	w.mu.Unlock()
 	v := <-e.verdict
 	if v.window != nil { // it has come too late
-		w.leave()
+		w.leave(0)
 	}
 	return verdict{}
 }
@@ -105,12 +105,19 @@ func (w *window) enqueue(e *entrant) {
 	w.admit()
 }
 
-// leave frees a place.
-func (w *window) leave() {
+// leave frees a place after delay and the pause.
+func (w *window) leave(delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.inflight--
-	w.admit()
+	if delay += w.pause; delay == 0 {
+		w.free()
+		return
+	}
+	time.AfterFunc(delay, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.free()
+	})
 }
 
 // recordGiveUp notes that ctx has ended the call of c, and returns the current round trip.
@@ -154,6 +161,11 @@ func (w *window) recordTimeout(p place, began time.Time, votes []node.Vote) {
 }
 
 // The callers of the remaining methods hold mu.
+
+func (w *window) free() {
+	w.inflight--
+	w.admit()
+}
 
 // admit gives the free places to waiting callers.
 func (w *window) admit() {

@@ -7,12 +7,14 @@ import (
 
 const (
 	// A window that nobody waits for has restingWindow places, or more for distant nodes: all at restingRoundTrip.
-	restingWindow    = 8
+	restingWindow    = 2
 	restingRoundTrip = 80 * time.Millisecond
 	// The bounds of the time that acquires may add to a round trip by queuing on the nodes. The lower one keeps jitter
 	// from shrinking the window of callers that have little time.
 	minQueueDelay = 25 * time.Millisecond
 	maxQueueDelay = 125 * time.Millisecond
+	// maxPauseTimeouts bounds the pause, in node timeouts.
+	maxPauseTimeouts = 8
 	// minPeriod is the least time for which measurements are remembered.
 	minPeriod = time.Second
 
@@ -25,8 +27,13 @@ const (
 // The target is the base round trip plus an allowance. The base is the minimum of the recent round trips, so that it
 // follows a lasting rise in latency. Halving keeps it from following the queue on the nodes too: it then stays at half
 // of the target, which therefore at most doubles.
+//
+// If there are many clients, even one acquire from each overloads the nodes. The size then stays at 1, and a pause
+// between acquires takes over its role.
 type windowSize struct {
 	size    int
+	pause   time.Duration // for which a place stays taken after its acquire
+	wasSlow bool          // the last round trip exceeded the target
 	average time.Duration // of the last few round trips
 	fastest time.Duration // of all round trips
 
@@ -62,9 +69,17 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 	switch {
 	case m.roundTrip > target:
 		s.shrink(fitting(m.roundTrip) / 2)
+		// A single slow acquire may have waited for a login, and a lone caller needs no pause unless it times out.
+		if m.inflight == 1 && s.wasSlow && (hasWaiters || m.roundTrip > m.timeout) {
+			s.pause = min(2*s.pause+capped, maxPauseTimeouts*m.timeout)
+		}
+	case s.pause > 0: // a third above the rate that would meet the target, so that the pause ends
+		interval := float64(s.pause+m.roundTrip) * float64(m.roundTrip) / float64(target)
+		s.pause = max(0, time.Duration(interval)*3/4-m.roundTrip)
 	case hasWaiters && s.size <= fitting(max(m.roundTrip, s.average)): // under a CPU limit, some replies come at once
 		s.size = min(s.size+1, maxInflight)
 	}
+	s.wasSlow = m.roundTrip > target
 }
 
 func (s *windowSize) shrink(size int) { s.size = max(1, min(s.size, size)) }
@@ -78,7 +93,7 @@ func (s *windowSize) advance(now time.Time) {
 	if now.Sub(s.periodEnd) > minPeriod { // the client was idle
 		s.peak, s.wasExhausted = 0, false
 	}
-	if !s.wasExhausted && s.fastest != forever {
+	if !s.wasExhausted && s.pause == 0 && s.fastest != forever {
 		distant := int(min(s.fastest, restingRoundTrip) * maxInflight / restingRoundTrip)
 		s.size = min(max(restingWindow, distant, 2*s.peak), maxInflight)
 	}

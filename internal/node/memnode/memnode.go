@@ -17,6 +17,7 @@ import (
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/script"
+	"github.com/redquorum/locks/internal/patience"
 )
 
 var (
@@ -29,7 +30,8 @@ var (
 // Node is one client's connection to a master. Its methods are safe for concurrent use.
 type Node struct {
 	*Master
-	timeout time.Duration
+	timeout  time.Duration
+	patience *patience.Server // applies if the master has a capacity
 
 	// Guarded by the master's mu:
 	closed    bool
@@ -42,7 +44,8 @@ type Node struct {
 // inflightCall is a call whose request or reply is in transit.
 type inflightCall struct {
 	call     *node.Call
-	op       *node.Op  // outlives call.Op, since a call that has timed out still runs
+	op       *node.Op // outlives call.Op, since a call that has timed out still runs
+	sent     time.Time
 	at       time.Time // when it arrives, unless an earlier one is still in transit
 	vote     node.Vote // set once op has run
 	timeout  *time.Timer
@@ -57,7 +60,7 @@ func New(name string, timeout time.Duration) *Node { return NewMaster(name).Conn
 func (m *Master) Connect(timeout time.Duration) *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := &Node{Master: m, timeout: timeout}
+	n := &Node{Master: m, timeout: timeout, patience: patience.New(timeout)}
 	m.nodes[n] = true
 	return n
 }
@@ -80,7 +83,7 @@ func (n *Node) Put(c *node.Call) {
 		c.Answer(v)
 		return
 	}
-	m := &inflightCall{call: c, op: c.Op, at: n.schedule()}
+	m := &inflightCall{call: c, op: c.Op, sent: time.Now(), at: n.schedule()}
 	m.timeout = time.AfterFunc(n.timeout, func() { n.expire(m) })
 	n.inbox = append(n.inbox, m)
 	n.scheduleDelivery()
@@ -88,10 +91,10 @@ func (n *Node) Put(c *node.Call) {
 }
 
 // expire answers a call that has timed out. As on a real connection, a call that is queued on a busy master does not
-// time out while the earlier ones are being answered.
+// time out while the earlier ones are being answered, and slow replies extend its timeout.
 func (n *Node) expire(m *inflightCall) {
 	n.mu.Lock()
-	left := n.timeout - time.Since(n.lastReply)
+	left := n.timeout + n.patience.Extension() - n.awaited(m)
 	isQueued := n.cost > 0 && left > 0 && !m.answered.Load()
 	if isQueued {
 		m.timeout.Reset(left)
@@ -100,6 +103,11 @@ func (n *Node) expire(m *inflightCall) {
 	if !isQueued {
 		m.complete(node.Unanswered(fmt.Errorf("no answer within %v", n.timeout)))
 	}
+}
+
+// awaited returns how long the connection has waited for its next reply while m was in flight. The caller holds mu.
+func (n *Node) awaited(m *inflightCall) time.Duration {
+	return min(time.Since(m.sent), time.Since(n.lastReply))
 }
 
 // RunBatch executes as many of ops as fit into one script call, at least one, and returns their votes. It ignores
@@ -163,6 +171,9 @@ func (n *Node) deliver() {
 	}
 	var replied []*inflightCall
 	for len(n.outbox) > 0 && !n.outbox[0].at.After(now) {
+		if !n.outbox[0].answered.Load() {
+			n.patience.Observe(n.awaited(n.outbox[0]))
+		}
 		replied = append(replied, n.outbox[0])
 		n.outbox, n.lastReply = n.outbox[1:], now
 	}

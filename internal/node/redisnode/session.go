@@ -34,6 +34,7 @@ func (n *Node) openSession(ctx context.Context, d *dialer) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+	conn = n.patience.Wrap(conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	return &session{Conn: conn, pubsub: n.loginClient.Subscribe(ctx), stop: stop}, nil
 }

@@ -1,0 +1,85 @@
+// Package patience extends read deadlines while a server is slow.
+//
+// A connection that times out is replaced, and a login costs a server as much as several locks. If the server is
+// overloaded, the logins of many clients can therefore keep it so, long after the load has gone.
+package patience
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	// headroom is how much longer than the recent replies the next one may take.
+	headroom = 4
+	// maxFactor bounds the extended timeout, as a multiple of the regular one.
+	maxFactor = 8
+)
+
+// Server measures how long one server takes to reply, on all its connections. It is safe for concurrent use.
+//
+// Only replies count, so a server that is fast and then stops replying is noticed within the regular timeout.
+type Server struct {
+	timeout time.Duration
+	slowest atomic.Int64 // a decaying maximum, in nanoseconds
+}
+
+// New returns a Server for connections whose reads have the given timeout.
+func New(timeout time.Duration) *Server { return &Server{timeout: timeout} }
+
+// Wrap returns c with read deadlines that are extended while the server is slow.
+func (s *Server) Wrap(c net.Conn) net.Conn {
+	wrapped := &conn{Conn: c, server: s}
+	if raw, ok := c.(syscall.Conn); ok { // go-redis needs it to notice that an idle connection was closed
+		return socket{wrapped, raw}
+	}
+	return wrapped
+}
+
+// Observe records how long a reply was awaited.
+func (s *Server) Observe(wait time.Duration) { s.slowest.Store(max(int64(wait), s.slowest.Load()/2)) }
+
+// Extension returns how much longer than the regular timeout the next reply may take.
+func (s *Server) Extension() time.Duration {
+	return max(0, min(headroom*time.Duration(s.slowest.Load()), maxFactor*s.timeout)-s.timeout)
+}
+
+type conn struct {
+	net.Conn
+	server *Server
+
+	mu        sync.Mutex
+	awaitedAt time.Time // when the read deadline was set; zero if no reply is awaited
+}
+
+type socket struct {
+	*conn
+	syscall.Conn
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	if t.IsZero() {
+		c.swapAwaitedAt(time.Time{})
+		return c.Conn.SetReadDeadline(t)
+	}
+	c.swapAwaitedAt(time.Now())
+	return c.Conn.SetReadDeadline(t.Add(c.server.Extension()))
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if at := c.swapAwaitedAt(time.Time{}); n > 0 && !at.IsZero() {
+		c.server.Observe(time.Since(at))
+	}
+	return n, err
+}
+
+func (c *conn) swapAwaitedAt(t time.Time) (old time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old, c.awaitedAt = c.awaitedAt, t
+	return old
+}

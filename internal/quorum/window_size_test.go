@@ -1,0 +1,46 @@
+package quorum
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestWindowSize_Pause(t *testing.T) {
+	const timeout = 500 * time.Millisecond
+	const fast, slow, late = time.Millisecond, 300 * time.Millisecond, 2 * time.Second
+	for _, tt := range []struct {
+		name       string
+		roundTrips []time.Duration
+		inflight   int
+		hasWaiters bool
+		want       time.Duration
+	}{
+		{"slow replies", []time.Duration{slow, slow, slow}, 1, true, 3 * slow},
+		{"slow replies to a lone caller", []time.Duration{slow, slow, slow}, 1, false, 0},
+		{"late replies to a lone caller", []time.Duration{late, late}, 1, false, timeout},
+		{"slow logins", []time.Duration{late, fast, late}, 1, true, 0},
+		{"the size can still shrink", []time.Duration{late, late}, 2, true, 0},
+		{"at its limit", slices.Repeat([]time.Duration{late}, 100), 1, true, maxPauseTimeouts * timeout},
+		{"recovered", []time.Duration{late, late, late, fast, fast}, 1, true, 0},
+	} {
+		s := newWindowSize()
+		for _, roundTrip := range append([]time.Duration{fast}, tt.roundTrips...) {
+			s.observe(sample{roundTrip, timeout, time.Hour, tt.inflight}, tt.hasWaiters)
+		}
+		if s.pause != tt.want {
+			t.Errorf("%s: a pause of %v, want %v", tt.name, s.pause, tt.want)
+		}
+	}
+}
+
+// Otherwise a client with few callers would get a second place, and bypass its pause.
+func TestWindowSize_StaysAtOneDuringPause(t *testing.T) {
+	s := newWindowSize()
+	for _, roundTrip := range []time.Duration{time.Millisecond, time.Minute, time.Minute} {
+		s.observe(sample{roundTrip, time.Second, time.Hour, 1}, false)
+	}
+	if s.advance(time.Now()); s.size != 1 {
+		t.Errorf("the size is %d", s.size)
+	}
+}

@@ -1,0 +1,56 @@
+package redistest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	redigo "github.com/gomodule/redigo/redis"
+)
+
+// SlowServer is an in-memory server that replies to every command with 1, after a delay. It works in a synctest bubble.
+// The zero value has no delay.
+type SlowServer struct {
+	delay atomic.Int64
+	dials atomic.Int32
+}
+
+// SetDelay sets how long each of the following commands takes.
+func (s *SlowServer) SetDelay(d time.Duration) { s.delay.Store(int64(d)) }
+
+// Dials returns the number of connections so far.
+func (s *SlowServer) Dials() int { return int(s.dials.Load()) }
+
+// Dial returns a new connection. It is a Dialer for go-redis.
+func (s *SlowServer) Dial(context.Context, string, string) (net.Conn, error) {
+	s.dials.Add(1)
+	client, server := net.Pipe()
+	go s.serve(server)
+	return client, nil
+}
+
+func (s *SlowServer) serve(conn net.Conn) {
+	defer func() { _ = conn.Close() }()
+	for in := redigo.NewConn(conn, 0, 0); ; {
+		command, err := redigo.Values(in.Receive())
+		if err != nil {
+			return
+		}
+		time.Sleep(time.Duration(s.delay.Load()))
+		reply := ":1\r\n"
+		switch strings.ToLower(fmt.Sprintf("%s", command[0])) {
+		case "hello", "client", "info":
+			reply = "-ERR unknown command\r\n"
+		case "ping":
+			reply = "+PONG\r\n"
+		}
+		_ = conn.SetWriteDeadline(time.Now().Add(time.Minute)) // go-redis may leave a failed login open
+		if _, err := io.WriteString(conn, reply); err != nil {
+			return
+		}
+	}
+}

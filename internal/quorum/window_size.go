@@ -71,7 +71,7 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 		s.shrink(fitting(m.roundTrip) / 2)
 		// A single slow acquire may have waited for a login, and a lone caller needs no pause unless it times out.
 		if m.inflight == 1 && s.wasSlow && (hasWaiters || m.roundTrip > m.timeout) {
-			s.pause = min(2*s.pause+capped, maxPauseTimeouts*m.timeout)
+			s.pause = min(2*m.roundTrip, maxPauseTimeouts*m.timeout)
 		}
 	case s.pause > 0: // a third above the rate that would meet the target, so that the pause ends
 		interval := float64(s.pause+m.roundTrip) * float64(m.roundTrip) / float64(target)

@@ -8,7 +8,7 @@ import (
 
 func TestWindowSize_Pause(t *testing.T) {
 	const timeout = 500 * time.Millisecond
-	const fast, slow, late = time.Millisecond, 300 * time.Millisecond, 2 * time.Second
+	const fast, slow, late = time.Millisecond, 300 * time.Millisecond, time.Second
 	for _, tt := range []struct {
 		name       string
 		roundTrips []time.Duration
@@ -16,12 +16,13 @@ func TestWindowSize_Pause(t *testing.T) {
 		hasWaiters bool
 		want       time.Duration
 	}{
-		{"slow replies", []time.Duration{slow, slow, slow}, 1, true, 3 * slow},
+		// Other clients may be the cause, so the pause must not build up and outlast their overload.
+		{"slow replies", slices.Repeat([]time.Duration{slow}, 100), 1, true, 2 * slow},
 		{"slow replies to a lone caller", []time.Duration{slow, slow, slow}, 1, false, 0},
-		{"late replies to a lone caller", []time.Duration{late, late}, 1, false, timeout},
+		{"late replies to a lone caller", []time.Duration{late, late}, 1, false, 2 * late},
 		{"slow logins", []time.Duration{late, fast, late}, 1, true, 0},
 		{"the size can still shrink", []time.Duration{late, late}, 2, true, 0},
-		{"at its limit", slices.Repeat([]time.Duration{late}, 100), 1, true, maxPauseTimeouts * timeout},
+		{"at its limit", []time.Duration{late, time.Minute}, 1, true, maxPauseTimeouts * timeout},
 		{"recovered", []time.Duration{late, late, late, fast, fast}, 1, true, 0},
 	} {
 		s := newWindowSize()

@@ -231,12 +231,15 @@ func TestOverload_StarvesNobody(t *testing.T) {
 	runFleet(t, 1, 2, func(t *testing.T, fl *fleet) {
 		lost := fl.hold(10)
 		fl.masters[0].Capacity(200)
-		fl.callers.Go(func() {
-			time.Sleep(3 * time.Second)
-			if took := locktest.Elapsed(func() { locktest.WantTry(t, fl.clients[0].Mutex("patient"), nil) }); took > 3*time.Second {
-				t.Errorf("it has waited for %v", took)
-			}
-		})
+		for i := range 20 { // a single one could be admitted by chance
+			patient := fl.clients[0].Mutex(fmt.Sprint("patient", i))
+			fl.callers.Go(func() {
+				time.Sleep(3*time.Second + time.Duration(i)*50*time.Millisecond)
+				if took := locktest.Elapsed(func() { locktest.WantTry(t, patient, nil) }); took > 3*time.Second {
+					t.Errorf("caller %d has waited for %v", i, took)
+				}
+			})
+		}
 		fl.offer(200, 8*time.Second, canceledAfter(time.Second, overloadLocks["mutex"]))
 		fl.callers.Wait()
 

@@ -173,7 +173,7 @@ func (l *Lease) trySendRenewal() *quorum.Extension {
 		return nil
 	}
 	l.shortenDeadline(l.spec.config.ttl)
-	// A late reply still saves the lease. If a master sends none at all, its connection fails after the node timeout.
+	// A late reply still saves the lease. If a master sends none at all, its connection times out.
 	return l.claim.StartExtension(l.spec.config.ttl, l.Validity()/2)
 }
 

@@ -71,7 +71,7 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 		s.shrink(fitting(m.roundTrip) / 2)
 		// A single slow acquire may have waited for a login, and a lone caller needs no pause unless it times out.
 		if m.inflight == 1 && s.wasSlow && (hasWaiters || m.roundTrip > m.timeout) {
-			s.pause = min(2*m.roundTrip, maxPauseTimeouts*m.timeout)
+			s.pause = pauseAfter(m)
 		}
 	case s.pause > 0: // a third above the rate that would meet the target, so that the pause ends
 		interval := float64(s.pause+m.roundTrip) * float64(m.roundTrip) / float64(target)
@@ -80,6 +80,12 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 		s.size = min(s.size+1, maxInflight)
 	}
 	s.wasSlow = m.roundTrip > target
+}
+
+// pauseAfter returns the pause that a slow acquire calls for. There is none up to half of the timeout, as the larger
+// windows of other clients cause such round trips too, and a pause would leave the nodes to them.
+func pauseAfter(m sample) time.Duration {
+	return min(4*max(0, m.roundTrip-m.timeout/2), maxPauseTimeouts*m.timeout)
 }
 
 func (s *windowSize) shrink(size int) { s.size = max(1, min(s.size, size)) }

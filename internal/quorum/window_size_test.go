@@ -17,9 +17,10 @@ func TestWindowSize_Pause(t *testing.T) {
 		want       time.Duration
 	}{
 		// Other clients may be the cause, so the pause must not build up and outlast their overload.
-		{"slow replies", slices.Repeat([]time.Duration{slow}, 100), 1, true, 2 * slow},
+		{"slow replies", slices.Repeat([]time.Duration{slow}, 100), 1, true, 200 * time.Millisecond},
+		{"within half of the timeout", []time.Duration{timeout / 2, timeout / 2}, 1, true, 0},
 		{"slow replies to a lone caller", []time.Duration{slow, slow, slow}, 1, false, 0},
-		{"late replies to a lone caller", []time.Duration{late, late}, 1, false, 2 * late},
+		{"late replies to a lone caller", []time.Duration{late, late}, 1, false, 3 * time.Second},
 		{"slow logins", []time.Duration{late, fast, late}, 1, true, 0},
 		{"the size can still shrink", []time.Duration{late, late}, 2, true, 0},
 		{"at its limit", []time.Duration{late, time.Minute}, 1, true, maxPauseTimeouts * timeout},
@@ -41,7 +42,8 @@ func TestWindowSize_StaysAtOneDuringPause(t *testing.T) {
 	for _, roundTrip := range []time.Duration{time.Millisecond, time.Minute, time.Minute} {
 		s.observe(sample{roundTrip, time.Second, time.Hour, 1}, false)
 	}
-	if s.advance(time.Now()); s.size != 1 {
+	s.advance(time.Now())
+	if s.size != 1 {
 		t.Errorf("the size is %d", s.size)
 	}
 }

@@ -352,6 +352,47 @@ func TestOverload_SharesOutage(t *testing.T) {
 	}
 }
 
+// A timeout would cost the master a rollback, a dequeue and another acquire.
+func TestOverload_WaitsLongerForSlowMaster(t *testing.T) {
+	for _, tt := range []struct {
+		before, now time.Duration // round trips
+		want        error
+	}{
+		{defaultTimeout / 2, 3 * defaultTimeout, nil},
+		{defaultTimeout / 2, 5 * defaultTimeout, redlock.ErrNoQuorum},
+		{time.Millisecond, 3 * defaultTimeout, redlock.ErrNoQuorum},
+	} {
+		locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.Client(redlock.WithNodeTimeout(defaultTimeout))
+			locktest.WantTry(t, c.Mutex("a"), nil)
+			c.Inject(locktest.Latency(tt.before))
+			locktest.WantTry(t, c.Mutex("b"), nil)
+			c.Inject(locktest.Latency(tt.now))
+			lease, err := c.Mutex("c").TryAcquire(t.Context())
+			if locktest.WantErr(t, err, tt.want); err == nil {
+				locktest.WantErr(t, lease.Release(t.Context()), nil)
+			}
+			c.Inject(nil)
+			time.Sleep(tt.now) // for the calls in flight
+		})
+	}
+}
+
+// A subscription costs a login, so only a lasting outage is worth one.
+func TestOverload_SubscribesAfterSecondFailure(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(locktest.Disconnect)
+		for want, attempts := range []int{2, 3} { // the last failure ends the wait
+			_, err := c.Mutex("a", redlock.WithRetry(redlock.RetryPolicy{Attempts: attempts})).Acquire(t.Context())
+			locktest.WantErr(t, err, redlock.ErrNoQuorum)
+			if got := c.Links[0].Subscriptions.Load(); got != int64(want) {
+				t.Errorf("%d subscriptions after %d attempts", got, attempts)
+			}
+		}
+	})
+}
+
 func TestRenewal_LosesOnlySurplus(t *testing.T) {
 	for _, clients := range locktest.Cases(1, 3) {
 		capacity := 60 * clients              // extensions per second

@@ -50,6 +50,7 @@ type entrant struct {
 // verdict ends the wait for a place. The zero verdict turns the caller away.
 type verdict struct {
 	place
+	isSlow bool        // recent round trips have exceeded the target
 	outage []node.Vote // if not nil, the attempts ahead of the caller have found an outage
 }
 
@@ -224,7 +225,8 @@ func (w *window) take(c caller, now time.Time) verdict {
 	if end, known := w.expectedEnd(c, now); known {
 		budget = min(max(0, end.Sub(c.arrived)), budget)
 	}
-	return verdict{place: place{w, int32(budget.Milliseconds()), int32(w.inflight)}} //nolint:gosec // both are bounded
+	p := place{w, int32(budget.Milliseconds()), int32(w.inflight)} //nolint:gosec // both are bounded
+	return verdict{place: p, isSlow: w.wasSlow || w.pause > 0}
 }
 
 func (w *window) decide(e *entrant, v verdict) {

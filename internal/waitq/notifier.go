@@ -69,9 +69,6 @@ func (n *notifier) add(id string, w *wakeup) {
 		n.idle.Stop()
 		n.idle = nil
 	}
-	if n.subscriptions == nil {
-		n.subscribe()
-	}
 	for _, s := range n.subscriptions {
 		if s.active {
 			w.schedulePoll()
@@ -79,8 +76,13 @@ func (n *notifier) add(id string, w *wakeup) {
 	}
 }
 
-// subscribe subscribes on every master. The caller holds mu.
+// subscribe subscribes on every master, unless there are subscriptions. The caller must have added a waiter.
 func (n *notifier) subscribe() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed || n.subscriptions != nil {
+		return
+	}
 	for i, master := range n.config.Engine.Nodes() {
 		s := &subscription{}
 		s.stop = master.Listen(n.channel,

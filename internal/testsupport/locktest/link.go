@@ -18,7 +18,9 @@ var ErrReplyLost = errors.New("answer lost")
 type Link struct {
 	*memnode.Node
 
-	Messages  atomic.Int64 // Pub/Sub messages received
+	Subscriptions atomic.Int64 // calls of Listen
+	Messages      atomic.Int64 // Pub/Sub messages received
+
 	mu        sync.Mutex
 	log       []SentOp
 	injector  Injector
@@ -54,6 +56,7 @@ func (l *Link) Calls() int {
 
 // Listen subscribes to the channel and counts its messages.
 func (l *Link) Listen(channel string, onMessage func(message string), state func(err error)) (stop func()) {
+	l.Subscriptions.Add(1)
 	return l.Node.Listen(channel, func(message string) {
 		l.Messages.Add(1)
 		onMessage(message)

@@ -109,7 +109,7 @@ func (ls *lockSpec) beginCall(ctx context.Context, method string, ttl time.Durat
 		Method: method, Primitive: ls.primitive, Name: ls.name, Names: ls.names, Keys: ls.keys,
 		Options: witness.Options{
 			TTL: ttl, Wait: c.wait, Attempts: c.retry.Attempts,
-			AutoExtend: c.autoExtend != nil && *c.autoExtend, ExtendInterval: c.interval,
+			AutoExtend: c.autoExtend, ExtendInterval: c.interval,
 			MaxHold: c.maxHold, MinHold: c.minHold, Fair: ls.isFair(), FenceIdleTTL: c.fenceIdle, Permits: ls.permits,
 		},
 	})

@@ -67,7 +67,7 @@ func newLease(c *acquireCall, claim *quorum.Claim, res quorum.Result) *Lease {
 	scope := newScope(c.ctx, l)
 	scope.Context = context.WithoutCancel(c.ctx)
 	l.ctx, l.cancel = context.WithCancelCause(scope)
-	if ls.config.autoExtend != nil && *ls.config.autoExtend {
+	if ls.config.autoExtend {
 		l.startRenewing()
 	}
 	return l

@@ -83,7 +83,7 @@ func (l *Lease) beginWork(stop context.CancelCauseFunc) (returned func(), err er
 	if l.client.isClosed() { // Shutdown may already be releasing the lease as one without a function
 		return nil, &Error{Op: "do", Name: l.spec.name, causes: []error{ErrClosed}}
 	}
-	if l.spec.config.autoExtend == nil {
+	if !l.spec.config.autoExtendSet {
 		l.startRenewing()
 	}
 	end, working := l.cancel, make(chan struct{})

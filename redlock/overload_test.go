@@ -369,7 +369,8 @@ func TestOverload_WaitsLongerForSlowMaster(t *testing.T) {
 			locktest.WantTry(t, c.Mutex("b"), nil)
 			c.Inject(locktest.Latency(tt.now))
 			lease, err := c.Mutex("c").TryAcquire(t.Context())
-			if locktest.WantErr(t, err, tt.want); err == nil {
+			locktest.WantErr(t, err, tt.want)
+			if err == nil {
 				locktest.WantErr(t, lease.Release(t.Context()), nil)
 			}
 			c.Inject(nil)

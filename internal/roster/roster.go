@@ -1,7 +1,7 @@
 // Package roster finds clients that share a master and a key prefix, but not enough masters to exclude each other.
 //
 // A client that uses locks stores a [Card] on its masters. Clients with the same configuration share one, so the roster
-// does not grow with the fleet. A master whose identity is in doubt counts as shared, so that faults cause no alarm.
+// does not grow with the fleet. A master whose identity is in doubt counts as shared, to avoid false alarms.
 package roster
 
 import (
@@ -118,7 +118,8 @@ func (e *Entry) mayList(s *node.Server, db int) bool {
 	return ids == nil || minUptime(s) <= e.Age // it may have restarted
 }
 
-// minUptime returns how long the server has been running, at least.
+// minUptime returns how long the server has been running, at least. Redis measures that with its wall clock, so a
+// forward step inflates it.
 func minUptime(s *node.Server) time.Duration {
 	seconds, _ := strconv.Atoi(s.Info["uptime_in_seconds"])
 	return time.Duration(seconds-1) * time.Second // Redis counts whole seconds, which can be one too many

@@ -53,7 +53,7 @@ func TestDoctor_KnowsGuardFromMaster(t *testing.T) {
 		sh.Run("doctor", "--wait", "200ms", "--restart-guard", "on", "--max-ttl", "1h")
 		return record() != ""
 	})
-	sh.Expect(doctor.ExitFailures, `: in (1h|59m)`, "doctor", "--wait", "1s")
+	sh.Expect(doctor.ExitFailures, `: in (1h|59m)`, "doctor", "--wait", "3s")
 	sh.Expect(doctor.ExitFailures, "(?s)does not vote yet.*too few masters vote", "doctor")
 	sh.Expect(cli.ExitNoQuorum, ` in (1h|59m)`, "status")
 	sh.Expect(doctor.ExitFailures, "too few masters vote", "doctor", "--restart-guard", "on")

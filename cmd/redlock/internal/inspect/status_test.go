@@ -84,8 +84,8 @@ func TestStatus_ShowsQuarantine(t *testing.T) {
 	sh.Expect(cli.ExitNoQuorum, regexp.QuoteMeta(servers[0].Addr)+` in [0-9.ms]+ `, "status")
 	sh.Expect(2, `too few masters vote`, "doctor")
 	sh.Expect(cli.ExitNoQuorum, `quarantined for another`, "run", "--wait", "10ms", "job", "--", "true")
-	sh.Expect(2, `not all masters vote after 100ms: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`,
-		"doctor", "--wait", "100ms")
+	sh.Expect(2, `not all masters vote after 3s: `+regexp.QuoteMeta(servers[0].Addr)+`: in [0-9.ms]+`,
+		"doctor", "--wait", "3s") // long enough for one check on a busy machine
 	restart()
 	sh.Expect(0, `All 3 masters vote`, "doctor", "--wait", "30s", "--max-ttl", "5s")
 }

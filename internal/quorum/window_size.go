@@ -42,6 +42,7 @@ type windowSize struct {
 	previousMin  time.Duration // that of the last period that had one
 	peak         int           // the most in flight during this period
 	wasExhausted bool          // a caller had to wait during this period
+	hasProbed    bool          // during this period; see grow
 }
 
 func newWindowSize() windowSize {
@@ -76,8 +77,8 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 	case s.pause > 0: // a third above the rate that would meet the target, so that the pause ends
 		interval := float64(s.pause+m.roundTrip) * float64(m.roundTrip) / float64(target)
 		s.pause = max(0, time.Duration(interval)*3/4-m.roundTrip)
-	case hasWaiters && s.size <= fitting(max(m.roundTrip, s.average)): // under a CPU limit, some replies come at once
-		s.size = min(s.size+1, maxInflight)
+	case hasWaiters:
+		s.grow(fitting(max(m.roundTrip, s.average))) // under a CPU limit, some replies come at once
 	}
 	s.wasSlow = m.roundTrip > target
 }
@@ -86,6 +87,19 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 // windows of other clients cause such round trips too, and a pause would leave the nodes to them.
 func pauseAfter(m sample) time.Duration {
 	return min(4*max(0, m.roundTrip-m.timeout/2), maxPauseTimeouts*m.timeout)
+}
+
+// grow adds a place if the new size is expected to meet the target. Once per period it probes one place beyond that, or
+// a small window would never grow after a rise in latency. If many clients probed at every reply, they would overload
+// the nodes before the round trip showed it.
+func (s *windowSize) grow(fitting int) {
+	if s.size == fitting && !s.hasProbed {
+		s.hasProbed = true
+		fitting++
+	}
+	if s.size < fitting {
+		s.size = min(s.size+1, maxInflight)
+	}
 }
 
 func (s *windowSize) shrink(size int) { s.size = max(1, min(s.size, size)) }
@@ -106,6 +120,6 @@ func (s *windowSize) advance(now time.Time) {
 	if s.periodMin != forever {
 		s.previousMin, s.periodMin = s.periodMin, forever
 	}
-	s.peak, s.wasExhausted = 0, false
+	s.peak, s.wasExhausted, s.hasProbed = 0, false, false
 	s.periodEnd = now.Add(max(minPeriod, 4*s.average)) // long enough for the size to grow and be halved
 }

@@ -47,3 +47,20 @@ func TestWindowSize_StaysAtOneDuringPause(t *testing.T) {
 		t.Errorf("the size is %d", s.size)
 	}
 }
+
+// Two acquires from each of many clients can fill a master, and their round trips show that only later.
+func TestWindowSize_ProbesOncePerPeriod(t *testing.T) {
+	const roundTrip = 300 * time.Millisecond // with a target of 350 ms, only sizes from 6 on leave room for another place
+	s, now := newWindowSize(), time.Now()
+	s.size, s.wasExhausted, s.periodEnd = 1, true, now
+	for _, want := range []int{2, 3, 4, 5, 16} {
+		s.advance(now)
+		for range 11 {
+			s.observe(sample{roundTrip, 500 * time.Millisecond, time.Hour, s.size}, true)
+		}
+		if s.size != want {
+			t.Fatalf("the size is %d, want %d", s.size, want)
+		}
+		s.wasExhausted, now = true, s.periodEnd
+	}
+}

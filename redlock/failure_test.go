@@ -266,6 +266,7 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 }
 
 func TestFailure_NamesUnreachableHosts(t *testing.T) {
+	t.Parallel() // go-redis may log its last dial afterwards, which must not reach TestFailure_NotLoggedByGoRedis
 	host := "127.0.0.1:" + redistest.FreePort(t)
 	_, err := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host}).Mutex("x").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)

@@ -32,6 +32,7 @@ const (
 // between acquires takes over its role.
 type windowSize struct {
 	size    int
+	growth  float64       // the fraction of a place that size has yet to gain
 	pause   time.Duration // for which a place stays taken after its acquire
 	wasSlow bool          // the last round trip exceeded the target
 	average time.Duration // of the last few round trips
@@ -42,7 +43,6 @@ type windowSize struct {
 	previousMin  time.Duration // that of the last period that had one
 	peak         int           // the most in flight during this period
 	wasExhausted bool          // a caller had to wait during this period
-	hasProbed    bool          // during this period; see grow
 }
 
 func newWindowSize() windowSize {
@@ -64,12 +64,10 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 	s.average += (capped - s.average) / 8
 	base := min(s.periodMin, s.previousMin, m.timeout)
 	target := base + min(maxQueueDelay, (m.timeout-base)/4, max(minQueueDelay, (m.budget-base)/4))
-	fitting := func(roundTrip time.Duration) int { // so many would meet the target
-		return int(min(time.Duration(m.inflight)*target/max(roundTrip, 1), 2*maxInflight))
-	}
 	switch {
 	case m.roundTrip > target:
-		s.shrink(fitting(m.roundTrip) / 2)
+		fitting := int(time.Duration(m.inflight) * target / m.roundTrip) // so many would meet the target
+		s.shrink(fitting / 2)
 		// A single slow acquire may have waited for a login, and a lone caller needs no pause unless it times out.
 		if m.inflight == 1 && s.wasSlow && (hasWaiters || m.roundTrip > m.timeout) {
 			s.pause = pauseAfter(m)
@@ -78,7 +76,8 @@ func (s *windowSize) observe(m sample, hasWaiters bool) {
 		interval := float64(s.pause+m.roundTrip) * float64(m.roundTrip) / float64(target)
 		s.pause = max(0, time.Duration(interval)*3/4-m.roundTrip)
 	case hasWaiters:
-		s.grow(fitting(max(m.roundTrip, s.average))) // under a CPU limit, some replies come at once
+		roundTrip := max(m.roundTrip, s.average) // under a CPU limit, some replies come at once
+		s.grow(roundTrip-base, target-roundTrip)
 	}
 	s.wasSlow = m.roundTrip > target
 }
@@ -89,15 +88,14 @@ func pauseAfter(m sample) time.Duration {
 	return min(4*max(0, m.roundTrip-m.timeout/2), maxPauseTimeouts*m.timeout)
 }
 
-// grow adds a place if the new size is expected to meet the target. Once per period it probes one place beyond that, or
-// a small window would never grow after a rise in latency. If many clients probed at every reply, they would overload
-// the nodes before the round trip showed it.
-func (s *windowSize) grow(fitting int) {
-	if s.size == fitting && !s.hasProbed {
-		s.hasProbed = true
-		fitting++
-	}
-	if s.size < fitting {
+// grow adds headroom/queueDelay places per round trip, and at most one per reply. A place accounts for at most its
+// client's share of queueDelay, so the headroom suffices even if all clients grow at once. The increase is additive,
+// which lets a small window catch up with the large ones of other clients.
+func (s *windowSize) grow(queueDelay, headroom time.Duration) {
+	perRoundTrip := float64(headroom) / float64(max(queueDelay, 1))
+	s.growth = max(0, s.growth+min(perRoundTrip/float64(s.size), 1))
+	if s.growth >= 1 {
+		s.growth--
 		s.size = min(s.size+1, maxInflight)
 	}
 }
@@ -120,6 +118,6 @@ func (s *windowSize) advance(now time.Time) {
 	if s.periodMin != forever {
 		s.previousMin, s.periodMin = s.periodMin, forever
 	}
-	s.peak, s.wasExhausted, s.hasProbed = 0, false, false
+	s.peak, s.wasExhausted = 0, false
 	s.periodEnd = now.Add(max(minPeriod, 4*s.average)) // long enough for the size to grow and be halved
 }

@@ -48,19 +48,31 @@ func TestWindowSize_StaysAtOneDuringPause(t *testing.T) {
 	}
 }
 
-// Two acquires from each of many clients can fill a master, and their round trips show that only later.
-func TestWindowSize_ProbesOncePerPeriod(t *testing.T) {
-	const roundTrip = 300 * time.Millisecond // with a target of 350 ms, only sizes from 6 on leave room for another place
-	s, now := newWindowSize(), time.Now()
-	s.size, s.wasExhausted, s.periodEnd = 1, true, now
-	for _, want := range []int{2, 3, 4, 5, 16} {
-		s.advance(now)
-		for range 11 {
-			s.observe(sample{roundTrip, 500 * time.Millisecond, time.Hour, s.size}, true)
+func TestWindowSize_Growth(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name            string
+		base, roundTrip time.Duration
+		size, want      int // before and after four round trips
+	}{
+		// If a large window grew faster, it would take the capacity that a small one needs to recover from a spike.
+		{"small, halfway to the target", ms, 60 * ms, 1, 5},
+		{"large, halfway to the target", ms, 60 * ms, 32, 36},
+		// Another acquire from each of many clients can fill a master, and their round trips show that only later.
+		{"near the target", ms, 95 * ms, 1, 2},
+		{"at the target", ms, ms + maxQueueDelay, 1, 1},
+		{"distant nodes without a queue", 300 * ms, 300 * ms, 1, 16},
+		{"at its limit", ms, ms, maxInflight - 1, maxInflight},
+	} {
+		s := newWindowSize()
+		s.size, s.previousMin = tt.size, tt.base
+		for range 4 {
+			for range s.size {
+				s.observe(sample{tt.roundTrip, time.Second, time.Hour, s.size}, true)
+			}
 		}
-		if s.size != want {
-			t.Fatalf("the size is %d, want %d", s.size, want)
+		if s.size != tt.want {
+			t.Errorf("%s: the size is %d, want %d", tt.name, s.size, tt.want)
 		}
-		s.wasExhausted, now = true, s.periodEnd
 	}
 }

@@ -143,7 +143,7 @@ func overloadCases() []overloadCase {
 	mutex := overloadLocks["mutex"]
 	cases := []overloadCase{
 		{"three masters", 3, 5, 200, time.Millisecond, withDeadline(time.Second, mutex)},
-		{"short deadline", 1, 5, 200, time.Millisecond, withDeadline(250*time.Millisecond, mutex)},
+		{"short deadline", 1, 5, 200, time.Millisecond, withDeadline(150*time.Millisecond, mutex)},
 		{"canceled", 1, 5, 200, time.Millisecond, canceledAfter(time.Second, mutex)},
 		{"canceled, fair", 1, 5, 200, time.Millisecond, canceledAfter(time.Second, overloadLocks["fair mutex"])},
 		{"distant", 1, 1, 200, 80 * time.Millisecond, withDeadline(time.Second, mutex)},
@@ -184,8 +184,25 @@ func TestOverload_KeepsThroughputAndLeases(t *testing.T) {
 	}
 }
 
-// One acquire and one release from each of these clients take the master longer than the node timeout.
+// One acquire and one release from each of these clients take the master as long as the node timeout.
 func TestOverload_SpacesAcquiresOfManyClients(t *testing.T) {
+	const clients, capacity = 60, 120
+	do := withDeadline(time.Second, overloadLocks["mutex"])
+	runFleet(t, 1, clients, func(t *testing.T, fl *fleet) {
+		fl.offer(capacity/2, 3*time.Second, do)
+		fl.masters[0].Capacity(2 * capacity)
+		fl.offer(2*capacity, 2*time.Second, do)
+		const long = 10 // seconds
+		rush := fl.offer(2*capacity, long*time.Second, do)
+		fl.callers.Wait()
+		if share := float64(rush.Load()) / long / capacity; share < 0.7 {
+			t.Errorf("%.2f of the capacity at twice that load", share)
+		}
+	})
+}
+
+// Three locks per second for each client are the least that the limit "Overload" requires of a master.
+func TestOverload_RecoversWithManyClients(t *testing.T) {
 	clients := locktest.Size(200, 50)
 	capacity, do := 3*clients, withDeadline(time.Second, overloadLocks["mutex"])
 	runFleet(t, 1, clients, func(t *testing.T, fl *fleet) {

@@ -184,18 +184,25 @@ func TestOverload_KeepsThroughputAndLeases(t *testing.T) {
 	}
 }
 
+const rushSeconds = 10
+
+// rush limits the only master to capacity locks per second while the clients are active, and then offers twice that. It
+// returns the number of locks served in rushSeconds, as offer does.
+func (fl *fleet) rush(capacity int, do requestFunc) *atomic.Int64 {
+	fl.offer(capacity/2, 3*time.Second, do)
+	fl.masters[0].Capacity(2 * capacity)
+	fl.offer(2*capacity, 2*time.Second, do)
+	return fl.offer(2*capacity, rushSeconds*time.Second, do)
+}
+
 // One acquire and one release from each of these clients take the master as long as the node timeout.
 func TestOverload_SpacesAcquiresOfManyClients(t *testing.T) {
 	const clients, capacity = 60, 120
 	do := withDeadline(time.Second, overloadLocks["mutex"])
 	runFleet(t, 1, clients, func(t *testing.T, fl *fleet) {
-		fl.offer(capacity/2, 3*time.Second, do)
-		fl.masters[0].Capacity(2 * capacity)
-		fl.offer(2*capacity, 2*time.Second, do)
-		const long = 10 // seconds
-		rush := fl.offer(2*capacity, long*time.Second, do)
+		rush := fl.rush(capacity, do)
 		fl.callers.Wait()
-		if share := float64(rush.Load()) / long / capacity; share < 0.7 {
+		if share := float64(rush.Load()) / rushSeconds / capacity; share < 0.7 {
 			t.Errorf("%.2f of the capacity at twice that load", share)
 		}
 	})
@@ -207,18 +214,14 @@ func TestOverload_RecoversWithManyClients(t *testing.T) {
 	capacity, do := 3*clients, withDeadline(time.Second, overloadLocks["mutex"])
 	runFleet(t, 1, clients, func(t *testing.T, fl *fleet) {
 		lost := fl.hold(10)
-		fl.offer(capacity/2, 3*time.Second, do)
-		fl.masters[0].Capacity(2 * capacity)
-		fl.offer(2*capacity, 2*time.Second, do)
-		const long = 10 // seconds
-		rush := fl.offer(2*capacity, long*time.Second, do)
+		rush := fl.rush(capacity, do)
 		fl.offer(capacity*7/10, 4*time.Second, do)
 		fl.offer(8*capacity, time.Second, do)
 		fl.offer(capacity*7/10, 4*time.Second, do)
 		first := fl.names
 		after := fl.offer(capacity*7/10, time.Second, do)
 		fl.callers.Wait()
-		share := float64(rush.Load()) / long / float64(capacity)
+		share := float64(rush.Load()) / rushSeconds / float64(capacity)
 		if share < 0.8 || lost() > 0 || int(after.Load()) < (fl.names-first)*9/10 {
 			t.Errorf("%.2f of the capacity; %d leases lost; after a spike, %d of %d requests served",
 				share, lost(), after.Load(), fl.names-first)

@@ -76,3 +76,13 @@ func TestWindowSize_Growth(t *testing.T) {
 		}
 	}
 }
+
+// After a spike, the average stays above the target for some replies. They must not delay the growth that follows.
+func TestWindowSize_GrowsOnceHeadroomReturns(t *testing.T) {
+	s := windowSize{size: 1}
+	s.grow(2*maxQueueDelay, -maxQueueDelay)
+	s.grow(0, maxQueueDelay)
+	if s.size != 2 {
+		t.Errorf("the size is %d, want 2", s.size)
+	}
+}

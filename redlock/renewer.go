@@ -9,6 +9,7 @@ import (
 	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/patience"
 	"github.com/redquorum/locks/internal/quorum"
 )
 
@@ -19,8 +20,6 @@ const (
 	pollInterval = time.Millisecond
 	// minRetryDelay prevents a hot loop if masters fail and the leases are short.
 	minRetryDelay = 2 * time.Millisecond
-	// maxRenewalTimeouts bounds the wait for the replies to a renewal, in node timeouts.
-	maxRenewalTimeouts = 8
 	// repairChecks is the number of times per interval that a lease checks whether a master needs repair.
 	repairChecks = 4
 )
@@ -164,7 +163,7 @@ func (l *Lease) beginRenewal(position int, needed time.Duration) renewalAttempt 
 	l.mu.Lock()
 	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.delay
 	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // unless stopped, or lengthened by Extend
-	x.minWait = min(l.remaining()/2, maxRenewalTimeouts*l.spec.config.timeout)
+	x.minWait = min(l.remaining()/2, patience.MaxTimeouts*l.spec.config.timeout)
 	isHopeless := l.remaining() < min(needed, l.spec.config.ttl/3)
 	l.renewal.shed = isHopeless && l.renewal.failures == 0
 	l.mu.Unlock()

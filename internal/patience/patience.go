@@ -15,7 +15,7 @@ import (
 const (
 	// headroom is how much longer than the recent replies the next one may take.
 	headroom = 4
-	// MaxTimeouts bounds the extended timeout, as a multiple of the regular one.
+	// MaxTimeouts bounds every wait for a late reply, as a multiple of the regular timeout.
 	MaxTimeouts = 8
 	// halfLife is the time in which a measurement loses half of its weight, in timeouts. Later replies must not replace
 	// it sooner: those of a pipeline arrive together, and only the first shows the wait.

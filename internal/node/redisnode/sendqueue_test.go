@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -156,6 +160,52 @@ func TestSendQueue_SkipsDroppedCall(t *testing.T) {
 	if v := a.next(t); v.Reason != node.Missing {
 		t.Errorf("the dropped acquire was sent: %+v", v)
 	}
+}
+
+func TestSendQueue_AllowsMoreTimeBehindFullPipeline(t *testing.T) {
+	t.Parallel()
+	for _, ahead := range []int{maxInflight - 1, maxInflight} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &gatedConn{replies: make(chan struct{}, ahead)}
+			q := newSendQueue(t.Context(), time.Minute, func(context.Context) (conn, error) { return c, nil })
+			go q.run()
+			defer q.cancel()
+			defer close(c.replies)
+			a := newVoteRecorder()
+			for range ahead {
+				q.put(call(a, node.Verify, "x", "a"))
+			}
+			synctest.Wait()
+			last := call(a, node.Verify, "x", "a")
+			q.put(last)
+			synctest.Wait()
+			for range ahead {
+				c.replies <- struct{}{}
+			}
+			synctest.Wait()
+			if got, want := last.Connecting(), ahead == maxInflight; got != want || c.sent.Load() != int32(ahead+1) {
+				t.Errorf("behind %d calls: %d were sent, and the last is allowed more time: %v", ahead, c.sent.Load(), got)
+			}
+		})
+	}
+}
+
+// gatedConn grants one command for each value in replies, and fails when that is closed.
+type gatedConn struct {
+	replies chan struct{}
+	sent    atomic.Int32
+}
+
+func (c *gatedConn) Send(*script.Command)          { c.sent.Add(1) }
+func (*gatedConn) Flush() error                    { return nil }
+func (*gatedConn) SetReadDeadline(time.Time) error { return nil }
+func (*gatedConn) Close() error                    { return nil }
+
+func (c *gatedConn) Receive() (any, error) {
+	if _, open := <-c.replies; !open {
+		return nil, errConnLost
+	}
+	return int64(1), nil
 }
 
 func TestSendQueue_CloseFailsQueuedCalls(t *testing.T) {

@@ -209,6 +209,18 @@ func TestEnter_PrefersCallersWithTimeLeft(t *testing.T) {
 	}
 }
 
+// At the start of a spike, a whole window of late callers would give up, and their rollbacks would keep the nodes busy.
+func TestEnter_PassesOverLateCallerBeforeAnyFails(t *testing.T) {
+	runFull(t, func(t *testing.T, r *rig) {
+		calls := []*call{r.enter(r.within(timeout), named("a")), r.enter(t.Context(), named("b"))}
+		time.Sleep(ms)
+		r.places[0].Answer(timeout) // which harms nobody, and leaves two places
+		r.places[1].Leave()
+		r.places[2].Leave()
+		want(t, calls, errWaiting, nil)
+	})
+}
+
 // Otherwise no caller would be left to measure a shorter one.
 func TestEnter_OutdatedRoundTripTurnsNobodyAway(t *testing.T) {
 	runFull(t, func(t *testing.T, r *rig) {

@@ -126,18 +126,19 @@ func (w *window) admit() {
 
 // serve ends the wait of one caller in q, usually the first.
 //
-// Once callers fail, the first is usually about to give up, and would waste its place. The last one gets it instead
-// (adaptive LIFO), unless it would overtake others of its FIFO lock (I8). Then, or if it has no chance, the first is
-// turned away. That takes a real deadline, and a round trip that has ended during its wait.
+// If the first is about to give up, it would probably waste its place. The last one gets it instead (adaptive LIFO),
+// unless it would overtake others of its FIFO lock (I8). Then, or if it has no chance, the first is turned away, but
+// only if it has a real deadline and callers are already failing. The round trip must have ended during its wait.
 func (w *window) serve(q *list.List, now time.Time) {
 	c, last := waiterAt(q.Front()), waiterAt(q.Back())
 	maxWait := w.maxWaitOf(c.Place, now)
 	left := maxWait - now.Sub(c.arrived)
-	isLate := (w.areGivingUp(now) || w.size.caution > 0) && maxWait > 0 && left < lateRoundTrips*w.roundTrip && w.answeredAt.After(c.arrived)
+	isLate := maxWait > 0 && left < lateRoundTrips*w.roundTrip && w.answeredAt.After(c.arrived)
+	areFailing := w.areGivingUp(now) || w.size.caution > 0
 	mayOvertake := !last.fifo || last.lock.callers.Load() == 1
 	switch {
 	case !isLate:
-	case c.maxWait > 0 && (left < w.roundTrip || !mayOvertake):
+	case areFailing && c.maxWait > 0 && (left < w.roundTrip || !mayOvertake):
 		w.dequeue(c, errNoPlace)
 		return
 	case mayOvertake:

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -33,10 +34,23 @@ func (c *Claim) removeTicket(i int) {
 func (e *Engine) sendDequeue(i int, op *node.Op, ticket *node.Ticket) {
 	op.Ticket = ticket
 	d := &e.dequeues[i]
-	if call := (&node.Call{Op: op, Node: i, To: d}); d.admit(call) {
+	if call := (&node.Call{Op: op, Node: i, To: firstDequeue{d}}); d.admit(call) {
 		e.addInflight(1)
 		e.nodes[i].Put(call)
 	}
+}
+
+// firstDequeue receives the reply to the first try of a dequeue.
+type firstDequeue struct{ *dequeuer }
+
+// Reply implements [node.Receiver]. It repeats the dequeue if the node asks for that, as after it has lost its scripts.
+// Otherwise the ticket would block other waiters until it expires.
+func (d firstDequeue) Reply(c *node.Call) {
+	if v, _ := c.Vote(); errors.Is(v.Err, node.ErrTryAgain) {
+		d.engine.nodes[c.Node].Put(&node.Call{Op: c.Op, Node: c.Node, To: d.dequeuer})
+		return
+	}
+	d.dequeuer.Reply(c)
 }
 
 // dequeuer bounds the dequeues in flight to one node.

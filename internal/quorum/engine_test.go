@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +57,22 @@ func TestDrain_SkipsWaitingDequeues(t *testing.T) {
 			t.Errorf("drained: %v; asked %d times", drained, n)
 		}
 	})
+}
+
+func TestDequeue_IsRepeatedOnceIfNodeAsks(t *testing.T) {
+	for cause, tries := range map[error]int{node.ErrTryAgain: 2, errors.New("refused"): 1} {
+		synctest.Test(t, func(t *testing.T) {
+			ps, e := newStubEngine(1)
+			ps[0].reply = func(*node.Op) node.Vote { return node.NotSent(cause) }
+			req := request(t, "a")
+			req.Ticket = &node.Ticket{Waiter: "a"}
+			e.Dequeue(req)
+			e.Drain(t.Context())
+			if got := ps[0].asked(); !slices.Equal(got, slices.Repeat([]node.Kind{node.Dequeue}, tries)) {
+				t.Errorf("%v: the node was asked %v, want %d dequeues", cause, got, tries)
+			}
+		})
+	}
 }
 
 func TestDequeue_OutlastsItsLimit(t *testing.T) {

@@ -44,6 +44,27 @@ func TestRollback_ReachesOnlyAffectedNodes(t *testing.T) {
 	})
 }
 
+func TestRollback_StoresNoNewTicketForCallerThatLeaves(t *testing.T) {
+	for _, tt := range []struct{ isNew, leaves, stored bool }{{true, true, false}, {true, false, true}, {false, true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			ps, e := newStubEngine(1)
+			req := request(t, "a")
+			req.Ticket = &node.Ticket{Waiter: "a", New: tt.isNew}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			acquire(ctx, e, req)
+			if tt.leaves {
+				cancel()
+			}
+			time.Sleep(2 * nodeTimeout)
+			if op := ps[0].op(1); op.Kind != node.Release || (op.Ticket != nil) != tt.stored {
+				t.Errorf("%+v: the node got %v with the ticket %+v", tt, op.Kind, op.Ticket)
+			}
+			replyAndDrain(ps, e)
+		})
+	}
+}
+
 // Whether a release is settled depends on which calls may still arrive.
 func TestRollback_TombstonesCallsInDoubt(t *testing.T) {
 	lost := node.Unanswered(errors.New("reset"))

@@ -57,11 +57,10 @@ func TestNoScript_SparesCallsThatAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, 1)[0]
 	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
-	dequeue, takeover := op(node.Dequeue, "a", "a"), op(node.Acquire, "a", "a")
-	dequeue.Ticket = &node.Ticket{Waiter: "a", Channel: channel}
+	takeover := op(node.Acquire, "a", "a")
 	takeover.Replaces, takeover.ReplacedTTL = "b", time.Minute
 	ops := []*node.Op{
-		dequeue, takeover, {Kind: node.Check, Guard: batchGuard},
+		takeover, {Kind: node.Check, Guard: batchGuard},
 		{Kind: node.ListLong, Guard: batchGuard, Page: new(node.Page)},
 		{Kind: node.CopyLong, Guard: batchGuard, Page: new(node.Page)},
 	}
@@ -71,5 +70,19 @@ func TestNoScript_SparesCallsThatAreNotRepeated(t *testing.T) {
 		if v.Err != nil {
 			t.Errorf("%v: %v", ops[i].Kind, v.Err)
 		}
+	}
+}
+
+// Every waiter that gives up sends a dequeue, so an overloaded master gets many.
+func TestNoScript_DequeuesShareOneSource(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	p := openVotingConn(t, &redis.Options{Addr: s.Addr})
+	dequeue := op(node.Dequeue, "a", "a")
+	dequeue.Ticket = &node.Ticket{Waiter: "a", Channel: channel}
+	before := s.Calls("eval")
+	wantVotes(t, sendAll(p, dequeue, dequeue), "granted", "granted")
+	if sources := s.Calls("eval") - before; sources != 1 {
+		t.Errorf("the source was sent %d times, want once", sources)
 	}
 }

@@ -67,11 +67,14 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	for name, bad := range map[string]struct {
 		healthyLinks int
 		fault        locktest.Fault
+		mayWin       bool // after a late reply, a round waits for up to four node timeouts
 	}{
-		"replies from one":  {1, locktest.Fault{DropReply: true}},
-		"no replies":        {0, locktest.Fault{DropReply: true}},
-		"slow links to two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
-		"slow links to all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}},
+		"replies from one":  {1, locktest.Fault{DropReply: true}, false},
+		"no replies":        {0, locktest.Fault{DropReply: true}, false},
+		"slow links to two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}, true},
+		"slow links to all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 3 / 2}, true},
+		"too late from two": {1, locktest.Fault{Delay: locktest.NodeTimeout * 9 / 2}, false},
+		"too late from all": {0, locktest.Fault{Delay: locktest.NodeTimeout * 9 / 2}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
@@ -84,7 +87,9 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 				wg.Go(func() {
 					if l, err := newLock(lossy.Client).Acquire(ctx); err == nil {
 						_ = l.Release(t.Context())
-						t.Error("a client without a quorum got the lock")
+						if !bad.mayWin {
+							t.Error("a client without a quorum got the lock")
+						}
 					}
 				})
 				chk := locktest.NewChecker(t, 0)

@@ -450,7 +450,7 @@ func TestFair_SlowWaitersAreSkipped(t *testing.T) {
 				for i, link := range slow.Links {
 					link.Inject(locktest.Latency(148*ms + time.Duration(i)*ms/2))
 				}
-				wantAcquiresBehind(t, cl, locktest.ExclusiveKinds[kind], slow, waiters, func() {})
+				wantAcquiresBehind(t, cl, locktest.ExclusiveKinds[kind], []*locktest.Client{slow}, waiters, 15*time.Second, func() {})
 			})
 		}
 	}

@@ -120,24 +120,27 @@ func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
 	}
 }
 
-// wantAcquiresBehind queues many callers of a faulty client for a held lock, and then one healthy caller. It calls
-// disturb, releases the lock, and checks that the healthy caller gets it in time.
+// wantAcquiresBehind queues many callers of each faulty client for a held lock, and then one healthy caller. It calls
+// disturb, releases the lock, and checks that the healthy caller has waited no longer than limit.
 func wantAcquiresBehind(
-	t *testing.T, cl *locktest.Cluster, newLock locktest.Factory, faulty *locktest.Client, callers int, disturb func(),
+	t *testing.T, cl *locktest.Cluster, newLock locktest.Factory, faulty []*locktest.Client, callers int,
+	limit time.Duration, disturb func(),
 ) {
 	t.Helper()
 	held := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	for range callers {
-		wg.Go(func() { _, _ = newLock(faulty.Client).Acquire(ctx) })
+	for _, c := range faulty {
+		for range callers {
+			wg.Go(func() { _, _ = newLock(c.Client).Acquire(ctx) })
+		}
 	}
 	time.Sleep(2 * time.Second)
 	healthy := cl.Client()
 	healthy.Inject(locktest.Latency(ms))
 	wg.Go(func() {
 		defer cancel()
-		_, err := newLock(healthy.Client, redlock.WithWait(15*time.Second)).Acquire(ctx)
+		_, err := newLock(healthy.Client, redlock.WithWait(limit)).Acquire(ctx)
 		locktest.WantErr(t, err, nil)
 	})
 	time.Sleep(time.Second)
@@ -146,26 +149,33 @@ func wantAcquiresBehind(
 	wg.Wait()
 }
 
-// The callers of one client reach only a minority, which they occupy in turn. Another client's quorum needs it.
+// Many callers reach only a minority, which they occupy in turn. Another client's quorum needs it.
 func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for _, name := range locktest.Size(locktest.SelectedKinds(), []string{"mutex", "fair", "one permit"}) {
 		newLock := locktest.ExclusiveKinds[name]
 		for _, n := range locktest.Cases(3, 4, 5) {
-			cutOff := func(cl *locktest.Cluster, c *locktest.Client) {
+			cutOff := func(cl *locktest.Cluster, clients ...*locktest.Client) {
 				for _, master := range cl.Nodes[:(n-1)/2] {
 					master.Stop()
 				}
-				c.Inject(locktest.Latency(ms))
-				c.Links[n-1].Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: time.Minute} })
+				for _, c := range clients {
+					c.Inject(locktest.Latency(ms))
+					c.Links[n-1].Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: time.Minute} })
+				}
 			}
-			t.Run(fmt.Sprint(name, "/", n, "/queued first"), func(t *testing.T) {
-				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-					c := cl.Client(redlock.WithNodeTimeout(500 * ms))
-					wantAcquiresBehind(t, cl, newLock, c, 100, func() { cutOff(cl, c) })
-					time.Sleep(2 * time.Minute) // until the queued calls have ended
+			for _, clients := range []int{1, 10} { // the callers of one client share an outage, so their retries leave gaps
+				t.Run(fmt.Sprint(name, "/", n, "/queued first on ", clients), func(t *testing.T) {
+					locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+						var faulty []*locktest.Client
+						for range clients {
+							faulty = append(faulty, cl.Client(redlock.WithNodeTimeout(500*ms)))
+						}
+						wantAcquiresBehind(t, cl, newLock, faulty, 100/clients, 8*time.Second, func() { cutOff(cl, faulty...) })
+						time.Sleep(2 * time.Minute) // until the queued calls have ended
+					})
 				})
-			})
+			}
 			t.Run(fmt.Sprint(name, "/", n, "/tries"), func(t *testing.T) {
 				locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
 					c, healthy := cl.Client(redlock.WithNodeTimeout(500*ms)), cl.Client()

@@ -47,7 +47,7 @@ type acquisition struct {
 	lock                Lock
 	client, caller      int
 	longestTTL, minHold time.Duration
-	usesDo              bool
+	usesDo, autoExtends bool
 	hasDeadline         bool // the call waits, up to its own deadline
 	called              time.Duration
 	settled             time.Duration // when a majority had its final queue position
@@ -191,7 +191,7 @@ func (h *History) recordCall(task *Task, client, caller int) *acquisition {
 	defer h.mu.Unlock()
 	a := &acquisition{
 		lock: task.Lock, client: client, caller: caller, longestTTL: task.longestTTL(), minHold: task.MinHold,
-		usesDo: task.Do, hasDeadline: task.Wait > 0,
+		usesDo: task.Do, autoExtends: task.Extend, hasDeadline: task.Wait > 0,
 		called: h.now(), settledOn: make([]bool, h.plan.Nodes),
 	}
 	h.acquisitions = append(h.acquisitions, a)

@@ -8,6 +8,10 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
+// calm is the time before an overload, in which calls cost the masters nothing. Plan.Cost is hundreds of times that of a
+// real call, so clients would otherwise mistake it for the distance of a master.
+const calm = time.Second
+
 // planOverload makes callers with names of their own arrive at several times the masters' capacity. Meanwhile others
 // hold leases that extend themselves, and wait for a contended lock.
 func (g *generator) planOverload(p *Plan) {
@@ -19,7 +23,7 @@ func (g *generator) planOverload(p *Plan) {
 		job.Actions = []Action{{After: 6 * time.Second}}
 		c.Callers = append(c.Callers, Caller{job})
 		for range 4 {
-			contender := Task{After: time.Second + g.upTo(rush), Lock: g.lock(), TTL: g.uniqueTTL(5 * time.Second), Wait: 15 * time.Second}
+			contender := Task{After: calm + g.upTo(rush), Lock: g.lock(), TTL: g.uniqueTTL(5 * time.Second), Wait: 15 * time.Second}
 			c.Callers = append(c.Callers, Caller{contender})
 		}
 		p.Clients = append(p.Clients, c)
@@ -27,7 +31,7 @@ func (g *generator) planOverload(p *Plan) {
 	wait := 200*ms + g.upTo(time.Second)
 	for i := range 150 {
 		c := &p.Clients[i%len(p.Clients)]
-		request := Task{After: time.Second + g.upTo(rush), Lock: g.ownLock("order", i), TTL: g.uniqueTTL(5 * time.Second), Wait: wait}
+		request := Task{After: calm + g.upTo(rush), Lock: g.ownLock("order", i), TTL: g.uniqueTTL(5 * time.Second), Wait: wait}
 		c.Callers = append(c.Callers, Caller{request})
 	}
 }
@@ -43,7 +47,7 @@ func (g *generator) ownLock(name string, i int) Lock {
 // time that its own calls take does not count against the timeout.
 func (b *batch) awaitTurn() {
 	n, cost := b.net, b.net.plan.Cost*time.Duration(len(b.calls))
-	if cost == 0 {
+	if cost == 0 || n.now() < calm {
 		b.arrive()
 		return
 	}
@@ -56,7 +60,7 @@ func (b *batch) awaitTurn() {
 
 // checkSurvival checks that acquires cost no lease that extends itself. The caller holds mu.
 func (h *History) checkSurvival(a *acquisition, cause error) {
-	if h.plan.Cost > 0 && errors.Is(cause, redlock.ErrLeaseLost) {
+	if h.plan.Cost > 0 && a.autoExtends && errors.Is(cause, redlock.ErrLeaseLost) {
 		h.violatef("overload: %v loses %v: %v", a, a.lock, cause)
 	}
 }

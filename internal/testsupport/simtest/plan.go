@@ -25,7 +25,7 @@ type Plan struct {
 
 	Timeout  time.Duration // node timeout; 0: the default
 	Deployed bool          // the masters are past their first deployment
-	Cost     time.Duration // how long each call occupies a master; 0: their capacity is unlimited
+	Cost     time.Duration // how long each call occupies a master after calm; 0: their capacity is unlimited
 	Roster   bool          // the clients store their cards and check those of the others
 
 	excused []Fault // intervals in which a master abstained for a documented reason; guarded by History.mu

@@ -145,6 +145,23 @@ func TestLatency_IdleClientServesBurst(t *testing.T) {
 	}
 }
 
+// The last answer before an idle time was slow, as it is after a login.
+func TestLatency_OldSlowAnswerDelaysNoBurst(t *testing.T) {
+	const roundTrip = 150 * time.Millisecond
+	runFleet(t, 1, 1, func(t *testing.T, fl *fleet) {
+		for _, delay := range []time.Duration{roundTrip, 3 * roundTrip} {
+			fl.masters[0].Delay(delay)
+			locktest.WantTry(t, fl.clients[0].Mutex(delay.String()), nil)
+		}
+		time.Sleep(time.Minute)
+		fl.masters[0].Delay(roundTrip)
+		do := withDeadline(roundTrip*3/2, overloadLocks["mutex"])
+		for i := range 30 {
+			fl.callers.Go(func() { locktest.WantErr(t, do(t.Context(), fl.clients[0], fmt.Sprint(i), locktest.Noop), nil) })
+		}
+	})
+}
+
 func TestLatency_BacklogAdaptsToHigherLatency(t *testing.T) {
 	runFleet(t, 1, 1, func(t *testing.T, fl *fleet) {
 		fl.masters[0].Delay(time.Millisecond)

@@ -46,8 +46,9 @@ func (p *Place) ShareOutage(began time.Time, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if p.taken && !w.answeredAt.After(began) {
-		w.size.observeOutage()
-		w.failWaiters(outage{at: time.Now(), timeout: p.timeout, err: err})
+		now := time.Now()
+		w.size.observeOutage(now)
+		w.failWaiters(outage{at: now, timeout: p.timeout, err: err})
 	}
 }
 

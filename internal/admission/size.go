@@ -8,7 +8,7 @@ import (
 const (
 	// memory is the time over which the rate of answers is averaged.
 	memory = 500 * time.Millisecond
-	// recovery is the time in which caution falls from 1 to 0.
+	// recovery is the time in which caution falls from 1 to 0, and after which congestion is forgotten.
 	recovery = 5 * time.Second
 	// cautiousShare is the share of a caller's tolerance that remains as its target at full caution.
 	cautiousShare = 0.5
@@ -31,8 +31,9 @@ type size struct {
 	caution   float64   // from 0 to 1; it lowers the target and removes the spare places
 	updatedAt time.Time // of both, which fall with time
 
-	fastest time.Duration // of all round trips
-	spare   float64       // places; 0 before the first answer
+	fastest     time.Duration // of all round trips
+	spare       float64       // places without congestion; 0 before the first answer
+	congestedAt time.Time     // zero if a later answer has shown no congestion
 }
 
 // answer is the reply of a majority to one operation.
@@ -48,7 +49,11 @@ func (s *size) places(now time.Time) int {
 		return MaxInflight
 	}
 	s.advance(now)
-	spare := math.Pow(s.spare+1, 1-s.caution) - 1 // returning linearly, the places of many clients would flood the nodes
+	spare := s.spare
+	if now.Sub(s.congestedAt) < recovery { // or one slow answer, such as that after a login, would delay a much later burst
+		spare = congestedSpare
+	}
+	spare = math.Pow(spare+1, 1-s.caution) - 1 // returning linearly, the places of many clients would flood the nodes
 	return max(1, min(int(s.earned+spare), MaxInflight))
 }
 
@@ -60,8 +65,9 @@ func (s *size) observe(a answer, now time.Time) (congested bool) {
 	}
 	distance := min(1, float64(s.fastest)/float64(distantRoundTrip))
 	s.spare = max(minSpare, distance*distance*MaxInflight)
+	s.congestedAt = time.Time{}
 	if congested = a.roundTrip >= (s.fastest+a.tolerance)/2; congested {
-		s.spare = congestedSpare
+		s.congestedAt = now
 	}
 
 	s.advance(now)
@@ -79,7 +85,7 @@ func (s *size) observe(a answer, now time.Time) (congested bool) {
 }
 
 // observeOutage treats missing replies as congestion, which may be their cause.
-func (s *size) observeOutage() { s.spare = min(s.spare, congestedSpare) }
+func (s *size) observeOutage(now time.Time) { s.congestedAt = now }
 
 func (s *size) advance(now time.Time) {
 	if elapsed := now.Sub(s.updatedAt); elapsed > 0 {

@@ -70,6 +70,14 @@ func TestSize_DistanceAddsSparePlaces(t *testing.T) {
 	}
 }
 
+func TestSize_ForgetsCongestion(t *testing.T) {
+	s, now := measured(distantRoundTrip)
+	s.observe(answer{roundTrip: timeout, tolerance: timeout}, now)
+	if before, after := s.places(now.Add(recovery-ms)), s.places(now.Add(recovery)); before != congestedSpare || after != MaxInflight {
+		t.Errorf("%d places just before the end of the recovery, and %d at its end", before, after)
+	}
+}
+
 func TestSize_SparePlacesReturnGraduallyAfterHarm(t *testing.T) {
 	s, now := measured(distantRoundTrip)
 	now = feed(s, now, 1, 10*time.Second, answer{roundTrip: time.Second, tolerance: timeout})

@@ -57,6 +57,7 @@ var sinceBaseline = []exception{
 	{`own cluster client/hung/httplock/.*`, ``, 1, "the first attempt is completed, and takes as long as TryAcquire"},
 	{`.*/below timeout/.*/300`, `\+success|-(ErrNoQuorum|DeadlineExceeded|failed \w+)`, 0,
 		"a call that has waited for a full pipeline gets more time"},
+	{`URL/below timeout/httplock/300`, `-(status 503|Extend)`, 0, "every request is served, and ends before a renewal is due"},
 	{`.*/below timeout/(Acquire|TryAcquire|Do, fault before|httplock)/300`, ``, 8,
 		"such a delay looks like overload, so the window of an idle client needs ten round trips to grow"},
 	{`own cluster client/above timeout/Do, fault throughout/300`, `\+(.*ErrLeaseLost|failed Loss)`, 0,

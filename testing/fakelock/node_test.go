@@ -227,3 +227,26 @@ func TestNode_DelayBeyondTimeoutEndsLease(t *testing.T) {
 		}
 	})
 }
+
+// Allocations stand in for the real time that the virtual hours take.
+func TestNode_LongOutageIsCheap(t *testing.T) {
+	for name, fail := range map[string]func(*fakelock.Node){
+		"Drop": (*fakelock.Node).Drop, "Delay": func(n *fakelock.Node) { n.Delay(2 * nodeTimeout) },
+	} {
+		allocations := testing.AllocsPerRun(1, func() {
+			synctest.Test(t, func(t *testing.T) {
+				fake := fakelock.New(t)
+				fail(fake.Node(0))
+				for range 3 {
+					if err := redlock.Do(t.Context(), fake.Client().Mutex("a"), func(context.Context) error { return nil }); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Hour)
+				}
+			})
+		})
+		if allocations > 100_000 {
+			t.Errorf("%s: three locks in three hours took %.0f allocations", name, allocations)
+		}
+	}
+}

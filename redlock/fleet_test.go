@@ -94,6 +94,20 @@ func (fl *fleet) offer(perSecond int, d time.Duration, do requestFunc) *atomic.I
 	return served
 }
 
+// burst makes n simultaneous requests through the first client, and returns how many have failed.
+func (fl *fleet) burst(n int, do requestFunc) int {
+	var failed atomic.Int64
+	for i := range n {
+		fl.callers.Go(func() {
+			if do(fl.t.Context(), fl.clients[0], fmt.Sprint("item", i), locktest.Noop) != nil {
+				failed.Add(1)
+			}
+		})
+	}
+	fl.callers.Wait()
+	return int(failed.Load())
+}
+
 type lockFunc func(c *redlock.Client, name string) redlock.Locker
 
 var overloadLocks = map[string]lockFunc{

@@ -249,3 +249,39 @@ func TestLatency_TriesOfOneLockRunTogether(t *testing.T) {
 		time.Sleep(time.Second) // for the calls in flight
 	})
 }
+
+// One slow round trip is no forecast of the next, even if a caller has given up during it.
+func TestLatency_CallersWithTimeLeftOutlastStall(t *testing.T) {
+	const ms = time.Millisecond
+	for name, lock := range overloadLocks {
+		for _, masters := range locktest.Cases(3, 1, 5) {
+			runFleet(t, masters, 1, func(t *testing.T, fl *fleet) {
+				do := withDeadline(700*ms, lock)
+				fl.each(func(m *memnode.Master) { m.Delay(ms) })
+				fl.offer(5, time.Second, do)
+				fl.each(func(m *memnode.Master) { go stall(m, 400*ms) })
+				synctest.Wait()
+				fl.callers.Go(func() { _ = withDeadline(100*ms, lock)(t.Context(), fl.clients[0], "impatient", locktest.Noop) })
+				if failed := fl.burst(60, do); failed > 0 {
+					t.Errorf("%s on %d masters: %d callers have failed", name, masters, failed)
+				}
+			})
+		}
+	}
+}
+
+// The first answer includes a login, and so exceeds the node timeout.
+func TestLatency_BurstFollowsLogin(t *testing.T) {
+	const roundTrip = 200 * time.Millisecond
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithNodeTimeout(defaultTimeout))
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Queue: 4 * roundTrip} })
+		locktest.WantTry(t, c.Mutex("first"), nil)
+		c.Inject(locktest.Latency(roundTrip))
+		fl := &fleet{t: t, clients: []*redlock.Client{c.Client}}
+		if failed := fl.burst(200, withDeadline(time.Second, overloadLocks["mutex"])); failed > 0 {
+			t.Errorf("%d callers have failed", failed)
+		}
+		time.Sleep(time.Second) // for the calls in flight
+	})
+}

@@ -15,12 +15,16 @@ import (
 // SlowServer is an in-memory server that replies to every command with 1, after a delay. It works in a synctest bubble.
 // The zero value has no delay.
 type SlowServer struct {
-	delay atomic.Int64
-	dials atomic.Int32
+	delay        atomic.Int64
+	stalledUntil atomic.Int64 // in Unix nanoseconds
+	dials        atomic.Int32
 }
 
 // SetDelay sets how long each of the following commands takes.
 func (s *SlowServer) SetDelay(d time.Duration) { s.delay.Store(int64(d)) }
+
+// Stall holds back all replies for d. It does not block.
+func (s *SlowServer) Stall(d time.Duration) { s.stalledUntil.Store(time.Now().Add(d).UnixNano()) }
 
 // Dials returns the number of connections so far.
 func (s *SlowServer) Dials() int { return int(s.dials.Load()) }
@@ -41,6 +45,7 @@ func (s *SlowServer) serve(conn net.Conn) {
 			return
 		}
 		time.Sleep(time.Duration(s.delay.Load()))
+		time.Sleep(time.Until(time.Unix(0, s.stalledUntil.Load())))
 		reply := ":1\r\n"
 		switch strings.ToLower(fmt.Sprintf("%s", command[0])) {
 		case "hello", "client", "info":

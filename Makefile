@@ -27,6 +27,9 @@ SEEDS ?= 15000
 SIMFLAGS ?=
 MUTANTS ?=
 ROUNDS ?= 20
+ROWS ?=
+BEFORE ?= .bin/releases/$(lastword $(RELEASES))
+AFTER ?= .
 PAUSES ?= 15s,60s
 GOREDIS ?= latest
 SERVERS ?= redis-server@6.2 redis-server@8.8 valkey-server@9.1
@@ -47,7 +50,7 @@ QUICK := -dwarf=false -c=1
 CHECK_GOFLAGS := $(shell go env GOFLAGS) '-gcflags=all=$(QUICK) -l' '-gcflags=std=$(QUICK)' \
 	'-gcflags=github.com/yuin/gopher-lua/...=$(QUICK)'
 TEST_PARTS := test-redlock test-others test-integration
-CHECKS := test $(TEST_PARTS) race compat integration sim lint release-check
+CHECKS := test $(TEST_PARTS) race compat traffic integration sim lint release-check
 $(CHECKS): export GOFLAGS := $(CHECK_GOFLAGS)
 $(CHECKS) cross: export GOGC ?= 400
 
@@ -111,9 +114,14 @@ compat: $(APIDIFF) $(addprefix .bin/releases/,$(COMPARED) $(OUTAGE_BASELINE)) ##
 compat-all: ## Like compat, with all releases, and with outages in real time too
 	@REDLOCK_LONG=1 $(MAKE) --no-print-directory compat COMPARED='$(RELEASES)'
 
+.PHONY: traffic
+traffic: $(BEFORE) $(AFTER) ## Compare random traffic and faults with the last release (ROWS=1-100; BEFORE and AFTER are source trees)
+	@cd integration && REDLOCK_REQUIRE_REDIS=1 go test -vet=off -count=1 -v -timeout 30m -tags compat ./compat \
+		-run TestTraffic -rows '$(ROWS)' -before '$(abspath $(BEFORE))' -after '$(abspath $(AFTER))'
+
 .PHONY: nightly
-nightly: ## Run the long checks: long, compat-all, manual, servers, go-redis, costs, mutants, sim, soak, fuzz and snapshot
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long compat-all manual servers go-redis costs mutants sim soak fuzz snapshot
+nightly: ## Run the long checks: long, compat-all, traffic, manual, servers, go-redis, costs, mutants, sim, soak, fuzz and snapshot
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long compat-all traffic manual servers go-redis costs mutants sim soak fuzz snapshot
 
 .PHONY: long
 long: ## Run the library's tests at full size, on every primitive

@@ -3,9 +3,12 @@
 package compat_test
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -55,6 +59,10 @@ var sinceBaseline = []exception{
 	{`(fakelock/(hung|above timeout)|own cluster client/hung)/.*`, `\+(failed Node|Quorum)`, 0,
 		"the connection times out, as a dedicated one does"},
 	{`own cluster client/hung/httplock/.*`, ``, 1, "the first attempt is completed, and takes as long as TryAcquire"},
+	{`fakelock/(hung|above timeout)/httplock/300`, ``, 1,
+		"a request that has only met the failure of an earlier one gets a full attempt of its own"},
+	{`(own client|URL)/long stall/httplock/.*`, `\+(status 503|failed Acquire)|-(status 404|Acquire|Release|Node)`, 0,
+		"a request is refused after one full attempt, where the baseline began a second"},
 	{`.*/below timeout/.*/300`, `\+success|-(ErrNoQuorum|DeadlineExceeded|failed \w+)`, 0,
 		"a call that has waited for a full pipeline gets more time"},
 	{`URL/below timeout/httplock/300`, `-(status 503|Extend)`, 0, "every request is served, and ends before a renewal is due"},
@@ -64,63 +72,89 @@ var sinceBaseline = []exception{
 		"such a delay looks like overload, so the renewer gives up some leases for the others"},
 }
 
-// plays is how often in a row a cell must differ. The library's jitter cannot be seeded from outside, and now and then
-// causes a difference that ofChance does not list.
-const plays = 5
+// The library's jitter cannot be seeded from outside, and causes differences that ofChance does not list. So a cell that
+// differs in one of the first plays is replayed, and judged by how often each outcome occurs. Most cells are cleared by
+// a few replays, whose counts are at most fewApart.
+const (
+	firstPlays           = 5
+	fewReplays, fewApart = 10, 2
+	replays              = 40
+	// maxDeviation is how many standard deviations two counts may be apart. Chance exceeds it less than once in 10,000
+	// comparisons, and an outcome that is new in half of the replays does so in 49 of 50.
+	maxDeviation = 4
+)
+
+// table has the records of all plays, by cell.
+type table map[string][]record
 
 // TestOutages plays the table with the baseline and with the current code, and compares the records. It also compares
-// fakelock with real servers. The clients that need real time are left to make nightly.
+// fakelock with real servers. The clients that need real time are left to make nightly, and so are all
+// but one of the first plays with many callers.
 func TestOutages(t *testing.T) {
 	t.Parallel()
-	t.Run("virtual time", func(t *testing.T) { testOutages(t, "500ms") })
+	t.Run("one caller", func(t *testing.T) { testOutages(t, "500ms", "/1$", firstPlays) })
+	t.Run("many callers", func(t *testing.T) { testOutages(t, "500ms", "/300$", locktest.Size(firstPlays, 1)) })
 	if hasAllReleases() {
-		t.Run("real time", func(t *testing.T) { testOutages(t, "1s", "-real-time") })
+		t.Run("real time", func(t *testing.T) { testOutages(t, "1s", "", 1, "-real-time") })
 	}
 }
 
-func testOutages(t *testing.T, nodeTimeout string, flags ...string) {
+func testOutages(t *testing.T, nodeTimeout, cells string, plays int, flags ...string) {
 	t.Helper()
 	baseline := os.Getenv("REDLOCK_OUTAGE_BASELINE")
 	if baseline == "" {
 		t.Fatal("REDLOCK_OUTAGE_BASELINE names no source tree: run make compat")
 	}
-	var differences map[string]string // by cell
-	for play := range plays {
-		var only []string // the cells that have differed so far, with every client
-		for cell := range differences {
-			_, rest, _ := strings.Cut(cell, "/")
-			only = append(only, "/"+rest)
-		}
-		args := append([]string{"-cells", "(" + strings.Join(only, "|") + ")$"}, flags...)
-		found := compareOutages(playOutages(t, baseline, nodeTimeout, args...), playOutages(t, currentTree, nodeTimeout, args...))
-		maps.DeleteFunc(found, func(cell, _ string) bool { return play > 0 && differences[cell] == "" })
-		if differences = found; len(differences) == 0 {
+	var differences map[string]string
+	for _, stage := range []struct {
+		plays  int
+		differ countTest
+	}{{plays, differByOver(0)}, {fewReplays, differByOver(fewApart)}, {replays, differBeyondChance}} {
+		args := append([]string{"-test.run=TestPlay", "-cells", cells, "-plays", fmt.Sprint(stage.plays)}, flags...)
+		before := startOutages[table](t, baseline, nodeTimeout, args...)
+		now := startOutages[table](t, currentTree, nodeTimeout, args...)
+		if differences = compareOutages(before(), now(), stage.differ); len(differences) == 0 {
 			return
 		}
-		t.Logf("play %d: %q", play+1, slices.Sorted(maps.Keys(differences)))
+		names := slices.Sorted(maps.Keys(differences))
+		t.Logf("in %d plays, these cells differ: %q", stage.plays, names)
+		cells = strings.ReplaceAll("^("+strings.Join(names, "|")+")$", "fakelock/", "(fakelock|own client)/")
 	}
 	for _, cell := range slices.Sorted(maps.Keys(differences)) {
 		t.Errorf("%s:%s", cell, differences[cell])
 	}
 }
 
+// A countTest reports whether an outcome differs, given the numbers of plays in which two versions have shown it.
+type countTest func(a, b int) bool
+
+func differByOver(n int) countTest { return func(a, b int) bool { return max(a-b, b-a) > n } }
+
+// differBeyondChance is the two-proportion z-test for the replays.
+func differBeyondChance(a, b int) bool {
+	share := float64(a+b) / (2 * replays)
+	return math.Abs(float64(a-b)) > maxDeviation*math.Sqrt(2*replays*share*(1-share))
+}
+
 // compareOutages describes the differences by cell.
-func compareOutages(baseline, now map[string]record) map[string]string {
+func compareOutages(baseline, now table, differ countTest) map[string]string {
 	differences := map[string]string{}
 	for cell := range now {
-		difference := compareRecords(cell, "the baseline", baseline[cell], now[cell], sinceBaseline)
-		if rest, isFake := strings.CutPrefix(cell, "fakelock/"); isFake {
-			difference += compareRecords(cell, "real servers", now["own client/"+rest], now[cell], nil)
+		for _, change := range compareRecords(cell, baseline[cell], now[cell], sinceBaseline, differ) {
+			differences[cell] += "\n" + change + " with the baseline"
 		}
-		if difference != "" {
-			differences[cell] = difference
+		if rest, isFake := strings.CutPrefix(cell, "fakelock/"); isFake {
+			for _, change := range compareRecords(cell, now["own client/"+rest], now[cell], nil, differ) {
+				differences[cell] += "\n" + change + " with real servers"
+			}
 		}
 	}
 	return differences
 }
 
-// playOutages builds the table against the library in a source tree, and returns its records by cell.
-func playOutages(t *testing.T, tree, nodeTimeout string, flags ...string) (records map[string]record) {
+// startOutages builds the package in outages/ against the library in a source tree, and starts it. wait returns what
+// it has printed.
+func startOutages[T table | []rowResult](t *testing.T, tree, nodeTimeout string, flags ...string) (wait func() T) {
 	t.Helper()
 	dir, err := filepath.Abs("outages")
 	must(t, err)
@@ -133,45 +167,77 @@ func playOutages(t *testing.T, tree, nodeTimeout string, flags ...string) (recor
 	for _, s := range redistest.Start(t, 3) {
 		masters = append(masters, s.Addr)
 	}
-	var stderr strings.Builder
+	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), binary, append(flags, "-masters", strings.Join(masters, ","), "-cluster", shards[0].Addr)...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "NODE_TIMEOUT="+nodeTimeout), &stderr
-	out, err := cmd.Output()
-	if err != nil || json.Unmarshal(out, &records) != nil || len(records) == 0 {
-		t.Fatalf("%s: %v\n%s\n%s", tree, err, out, &stderr)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "NODE_TIMEOUT="+nodeTimeout), &stdout, &stderr
+	must(t, cmd.Start())
+	return func() (results T) {
+		if err := cmd.Wait(); err != nil || json.Unmarshal(stdout.Bytes(), &results) != nil || len(results) == 0 {
+			t.Fatalf("%s: %v\n%s\n%s", tree, err, &stdout, &stderr)
+		}
+		return results
 	}
-	return records
 }
 
-// compareRecords describes the differences from another record that are neither due to chance nor intended, or returns "".
-func compareRecords(cell, other string, before, now record, intended []exception) string {
-	changes := slices.Concat(changesOf(before.Results, now.Results), changesOf(before.Events, now.Events))
-	allowed := before.Timeouts + slack
+// compareRecords describes the outcomes of a cell whose frequency has changed, unless that is listed as an exception.
+func compareRecords(cell string, before, now []record, intended []exception, differ countTest) (changes []string) {
+	byTime := slices.SortedFunc(slices.Values(before), func(a, b record) int { return cmp.Compare(a.Timeouts, b.Timeouts) })
+	allowed, excepted := byTime[len(byTime)/2].Timeouts+slack, "-"+late+".*"
 	for _, e := range slices.Concat(ofChance, intended) {
-		if regexp.MustCompile("^(" + e.cells + ")$").MatchString(cell) {
-			changes = slices.DeleteFunc(changes, regexp.MustCompile("^("+e.changes+")$").MatchString)
-			allowed += e.later
+		if matches(e.cells, cell) {
+			allowed, excepted = allowed+e.later, excepted+"|"+e.changes
 		}
 	}
-	if now.Timeouts > allowed {
-		changes = append(changes, fmt.Sprintf("%.1f node timeouts later", now.Timeouts-before.Timeouts))
+	there, here := countOutcomes(before, allowed), countOutcomes(now, allowed)
+	for _, outcome := range slices.Sorted(maps.Keys(countOutcomes(slices.Concat(before, now), allowed))) {
+		change := "+" + outcome
+		if here[outcome] < there[outcome] {
+			change = "-" + outcome
+		}
+		if differ(there[outcome], here[outcome]) && !matches(excepted, change) {
+			changes = append(changes, fmt.Sprintf("%s: in %d of %d plays, and in %d", change, here[outcome], len(now), there[outcome]))
+		}
 	}
-	if len(changes) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("\n%q compared with %s\nthere: %+v\nhere:  %+v", changes, other, before, now)
+	return changes
 }
 
-// changesOf returns the members that are only in the second list, with a plus, and only in the first, with a minus.
-func changesOf(before, now string) (changes []string) {
-	only := func(sign, list, other string) {
-		for member := range strings.SplitSeq(list, ", ") {
-			if !slices.Contains(strings.Split(other, ", "), member) {
-				changes = append(changes, sign+member)
-			}
+// late begins the outcome of a play that has taken too long.
+const late = "later than"
+
+// countOutcomes returns how many records have each result and each event, and how many exceed the allowed node timeouts.
+func countOutcomes(records []record, allowed float64) map[string]int {
+	counts := map[string]int{}
+	for _, r := range records {
+		for outcome := range strings.SplitSeq(r.Results+", "+r.Events, ", ") {
+			counts[outcome]++
+		}
+		if r.Timeouts > allowed {
+			counts[fmt.Sprintf("%s %.1f node timeouts", late, allowed)]++
 		}
 	}
-	only("+", now, before)
-	only("-", before, now)
-	return changes
+	delete(counts, "") // of records without events
+	return counts
+}
+
+func matches(pattern, s string) bool { return regexp.MustCompile("^(" + pattern + ")$").MatchString(s) }
+
+func TestCompareRecords_CountsOutcomes(t *testing.T) {
+	usual, failed, slow := record{"success", "", 1}, record{"ErrNoQuorum, success", "", 1}, record{"success", "", 2}
+	plays := func(n int, r record) []record {
+		return append(slices.Repeat([]record{r}, n), slices.Repeat([]record{usual}, replays-n)...)
+	}
+	for name, tt := range map[string]struct {
+		before, now []record
+		changes     int
+	}{
+		"fails half the time":   {plays(0, failed), plays(replays/2, failed), 1},
+		"is late half the time": {plays(0, slow), plays(replays/2, slow), 1},
+		"fails about as often":  {plays(replays/3, failed), plays(replays/2, failed), 0},
+		"fails once":            {plays(0, failed), plays(1, failed), 0},
+		"is sooner":             {plays(replays/2-1, slow), plays(0, slow), 0},
+	} {
+		if got := compareRecords("cell", tt.before, tt.now, nil, differBeyondChance); len(got) != tt.changes {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
 }

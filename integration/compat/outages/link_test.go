@@ -23,6 +23,7 @@ type link struct {
 
 	mu       sync.Mutex
 	fault    fault
+	resumeAt time.Time    // the end of the last stall
 	conns    []net.Conn   // of the client
 	listener net.Listener // nil unless the client connects through a socket
 }
@@ -65,9 +66,17 @@ func (l *link) current() fault {
 	return l.fault
 }
 
+// replyTime returns when the reply to a request that is sent now arrives.
+func (l *link) replyTime() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Now().Add(max(0, time.Until(l.resumeAt)) + max(l.fault.delay, roundTrip))
+}
+
 func (l *link) set(f fault) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.resumeAt = time.Now().Add(f.stall)
 	if l.fault = f; !f.refuses {
 		return
 	}
@@ -103,9 +112,9 @@ func (l *link) relay(client net.Conn) {
 		if err != nil {
 			return
 		}
-		if f := l.current(); !f.hangs {
+		if !l.current().hangs {
 			must(server.Write(frame))
-			replies <- reply{readReply(responses), time.Now().Add(max(f.delay, roundTrip))}
+			replies <- reply{readReply(responses), l.replyTime()}
 		}
 	}
 }

@@ -1,7 +1,7 @@
 //go:build compat
 
-// Package outages records what callers see while a majority of the masters fails. TestOutages in the parent directory
-// builds it against each version, so it may use only the API of 4cd6751. It is a test because synctest and fakelock need
+// Package outages records what callers see while a majority of the masters fails. The tests in the parent directory
+// build it against each version, so it may use only the API of 4cd6751. It is a test because synctest and fakelock need
 // one.
 package outages
 
@@ -30,6 +30,7 @@ var (
 	mastersFlag  = flag.String("masters", "", "the addresses of three servers, separated by commas")
 	clusterFlag  = flag.String("cluster", "", "the address of a cluster with one shard")
 	cellsFlag    = flag.String("cells", "", "a pattern for the names of the cells to play")
+	playsFlag    = flag.Int("plays", 1, "how often to play each cell")
 	realTimeFlag = flag.Bool("real-time", false, "play the clients that need real time, instead of the others")
 )
 
@@ -47,44 +48,59 @@ func TestPlay(t *testing.T) {
 		const together = 18 // the cells mostly wait
 		playAll(t, realTimeClients, together)
 	}
+	inVirtualTime(t, func(t *testing.T) { playAll(t, virtualTimeClients, 1) })
+}
+
+func inVirtualTime(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))) // the scripts expect times of 13 digits
-		playAll(t, virtualTimeClients, 1)
+		f(t)
 	})
 }
 
-// playAll plays so many cells at a time, and then exits, as go-redis leaves goroutines that a bubble would wait for.
+// exitWith prints results as JSON. It then exits, as go-redis leaves goroutines that a bubble would wait for.
+func exitWith[T any](results T) {
+	fmt.Println(string(must(json.Marshal(results))))
+	os.Exit(0) //nolint:revive // see above
+}
+
+// playAll plays so many cells at a time, and then exits.
 func playAll(t *testing.T, clients map[string]opener, together int) {
 	t.Helper()
 	var (
 		mu      sync.Mutex
-		records = map[string]record{}
+		records = map[string][]record{}
 		cells   sync.WaitGroup
 		running = make(chan struct{}, together)
 	)
 	for clientName, open := range clients {
 		for faultName, f := range faults {
+			if clientName == "fakelock" && f.stall > 0 { // it has no such fault
+				continue
+			}
 			for callName, do := range calls {
 				for _, callers := range callerCounts {
 					name := fmt.Sprintf("%s/%s/%s/%d", clientName, faultName, callName, callers)
 					if !must(regexp.MatchString(*cellsFlag, name)) {
 						continue
 					}
-					running <- struct{}{}
-					cells.Go(func() {
-						r := play(t, open, f, do, callers)
-						<-running
-						mu.Lock()
-						defer mu.Unlock()
-						records[name] = r
-					})
+					for range *playsFlag {
+						running <- struct{}{}
+						cells.Go(func() {
+							r := play(t, open, f, do, callers)
+							<-running
+							mu.Lock()
+							defer mu.Unlock()
+							records[name] = append(records[name], r)
+						})
+					}
 				}
 			}
 		}
 	}
 	cells.Wait()
-	fmt.Println(string(must(json.Marshal(records))))
-	os.Exit(0) //nolint:revive // see above
+	exitWith(records)
 }
 
 // cell runs the cleanup of one cell when that ends.
@@ -95,16 +111,18 @@ type cell struct {
 
 func (c *cell) Cleanup(f func()) { c.cleanups = append(c.cleanups, f) }
 
+func (c *cell) end() {
+	for _, cleanup := range slices.Backward(c.cleanups) {
+		cleanup()
+	}
+}
+
 func play(t *testing.T, open opener, f fault, do call, callers int) record {
 	t.Helper()
 	scope := &cell{TB: t}
 	client, apply := open(scope)
-	defer func() {
-		_ = client.Close()
-		for _, cleanup := range slices.Backward(scope.cleanups) {
-			cleanup()
-		}
-	}()
+	defer scope.end()
+	defer client.Close()
 	must(0, redlock.Do(background, client.Mutex("first"), work(func() {}, 0)))
 	time.Sleep(timeout) // until the client has announced itself
 

@@ -36,6 +36,7 @@ var callerCounts = []int{1, 300}
 type fault struct {
 	refuses, hangs bool
 	delay          time.Duration
+	stall          time.Duration // replies are held back for so long, once
 }
 
 // hits returns the masters that f applies to. A delay hits all, or chance would decide whether the token needs a second round.
@@ -51,6 +52,8 @@ var faults = map[string]fault{
 	"hung":          {hangs: true},
 	"below timeout": {delay: timeout * 4 / 5},
 	"above timeout": {delay: timeout * 6 / 5},
+	"short stall":   {stall: timeout * 4 / 5},
+	"long stall":    {stall: timeout * 13 / 5},
 }
 
 // A call is what each caller does with its own lock. It calls begin once, which returns when all callers have done so and
@@ -92,13 +95,17 @@ var calls = map[string]call{
 		return c.Close()
 	}),
 	"httplock": func(c *redlock.Client, name string, begin func()) error {
-		lock := func(*http.Request) redlock.Locker { return c.Mutex(name) }
-		handler := httplock.Middleware(lock, httplock.WithLogger(silent))(http.NotFoundHandler())
-		response := httptest.NewRecorder()
 		begin()
-		handler.ServeHTTP(response, httptest.NewRequestWithContext(background, http.MethodPost, "/", http.NoBody))
-		return status(response.Code)
+		return serveRequest(background, c.Mutex(name))
 	},
+}
+
+// serveRequest sends a request through httplock to a handler that answers 404.
+func serveRequest(ctx context.Context, l redlock.Locker) status {
+	middleware := httplock.Middleware(func(*http.Request) redlock.Locker { return l }, httplock.WithLogger(silent))
+	response := httptest.NewRecorder()
+	middleware(http.NotFoundHandler()).ServeHTTP(response, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", http.NoBody))
+	return status(response.Code)
 }
 
 var errOnlyHolds = errors.New("only holds a lease")
@@ -185,7 +192,12 @@ var noNotifications = maintnotifications.Config{
 
 func openOwn(tb testing.TB) (*redlock.Client, func(fault)) {
 	tb.Helper()
-	links, apply := newLinks(tb, masters()...)
+	return openServers(tb, masters())
+}
+
+func openServers(tb testing.TB, servers []string) (*redlock.Client, func(fault)) {
+	tb.Helper()
+	links, apply := newLinks(tb, servers...)
 	var clients []*redis.Client
 	for _, l := range links {
 		c := redis.NewClient(&redis.Options{Addr: l.server, Dialer: l.dial, MaintNotificationsConfig: new(noNotifications)})

@@ -58,7 +58,8 @@ func TestCluster_DeadShardFailsOnlyItsNames(t *testing.T) {
 	})
 	setNodeTimeout("3600000")
 
-	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr})
+	// After pool_size failed dials, go-redis starts a goroutine that outlives its client by up to a second.
+	c := locktest.OpenURLs(t, []string{"redis+cluster://" + shards[0].Addr + "?pool_size=10000"})
 	var healthy, dead sync.WaitGroup
 	done := make(chan struct{})
 	for i := range 4 { // the tags b and a belong to the first and the last shard

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"fmt"
 	"reflect"
 	"strconv"
 	"time"
@@ -28,6 +27,9 @@ func (s nodeSpec) usesSentinel() bool {
 // isSlotted reports whether the master is or may be a cluster.
 func (s nodeSpec) isSlotted() bool { return s.Server == nil && s.Sentinel == nil }
 
+// isWrapped reports whether the user's client carries the commands, one pipeline at a time.
+func (s nodeSpec) isWrapped() bool { return s.Master == env.Master{} }
+
 // nodeSpecOf describes a user's client, or returns why it is unusable.
 func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 	if v := reflect.ValueOf(c); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
@@ -48,17 +50,23 @@ func nodeSpecOf(c redis.UniversalClient) (s nodeSpec, problem string) {
 }
 
 func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Duration) *redisnode.Node {
+	name := "master " + strconv.Itoa(i+1)
 	switch {
-	case s.Sentinel != nil || s.Cluster != nil:
+	case s.Sentinel != nil:
 		client := s.NewClient(timeout)
 		viaClient, _ := nodeSpecOf(client)
 		n := viaClient.open(i, servers, timeout)
 		n.Own(client)
 		return n
-	case s.isSlotted():
-		return servers.Wrap("master "+strconv.Itoa(i+1), s.client, timeout)
+	case s.Cluster != nil:
+		client, _ := s.NewClient(timeout).(*redis.ClusterClient)
+		n := servers.OpenCluster(name, client, timeout)
+		n.Own(client)
+		return n
+	case s.isWrapped():
+		return servers.Wrap(name, s.client, timeout)
 	case s.usesSentinel():
-		return servers.Open(fmt.Sprintf("master %d (Sentinel)", i+1), s.Server, timeout)
+		return servers.Open(name+" (Sentinel)", s.Server, timeout)
 	default:
 		return servers.Open(s.Server.Addr, s.Server, timeout)
 	}
@@ -66,7 +74,7 @@ func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Du
 
 // db returns the number of the database, or [roster.UnknownDB].
 func (s nodeSpec) db() int {
-	if s.Master == (env.Master{}) {
+	if s.isWrapped() {
 		return roster.UnknownDB
 	}
 	return s.DB()

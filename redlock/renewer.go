@@ -101,7 +101,7 @@ func (l *renewalLimit) observe(inflight int, took, target time.Duration) {
 
 // renewalTarget returns how long a renewal may take before the limit falls.
 func (l *Lease) renewalTarget() time.Duration {
-	if l.client.slotted { // it may first have to wait for the pipeline in flight
+	if slices.ContainsFunc(l.client.config.specs, nodeSpec.isWrapped) { // it may first have to wait for the pipeline in flight
 		return 2 * l.spec.config.timeout
 	}
 	return l.spec.config.timeout

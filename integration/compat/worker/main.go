@@ -3,7 +3,7 @@
 //
 // Its arguments are the URLs of the masters; without any, all settings come from the environment. It reads lines of the
 // form "OPERATION KIND NAME", and answers each with a number. It holds at most one lease, and exits on any unexpected
-// error.
+// error. The argument hooked:ADDRESS stands for a cluster client with a hook that renames keys.
 package main
 
 import (
@@ -12,8 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/redlock"
 )
@@ -35,7 +38,36 @@ func open(urls []string) (*redlock.Client, error) {
 	if len(urls) == 0 {
 		return redlock.OpenEnv()
 	}
-	return redlock.Open(urls, redlock.WithTTL(ttl), redlock.WithNodeTimeout(5*time.Second))
+	opts := []redlock.ClientOption{redlock.WithTTL(ttl), redlock.WithNodeTimeout(5 * time.Second)}
+	if addr, ok := strings.CutPrefix(urls[0], "hooked:"); ok {
+		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}})
+		cluster.AddHook(tenantHook{})
+		return redlock.New([]redis.UniversalClient{cluster}, opts...)
+	}
+	return redlock.Open(urls, opts...)
+}
+
+// tenantHook renames the keys of pipelined scripts.
+type tenantHook struct{}
+
+func (tenantHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (tenantHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (tenantHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			if !strings.HasPrefix(cmd.Name(), "eval") {
+				continue
+			}
+			count, _ := strconv.Atoi(fmt.Sprint(cmd.Args()[2]))
+			keys := cmd.Args()[3:][:count]
+			for i, key := range keys {
+				keys[i] = fmt.Sprintf("{tenant}%s", key)
+			}
+		}
+		return next(ctx, cmds)
+	}
 }
 
 func serve(urls []string) error {
@@ -85,6 +117,9 @@ func (w *worker) execute(line string) (int64, error) {
 			return 0, nil
 		}
 		return token, err
+	case "drop": // a release that may fail, and is then retried in the background
+		_ = w.lease.Release(ctx)
+		return 0, nil
 	case "extend":
 		return 0, w.lease.Extend(ctx, ttl)
 	case "verify":

@@ -65,3 +65,8 @@ func (f Fault) isPermanent() bool { return f >= BadCredentials }
 func isBadName(err error) bool {
 	return FaultOf(err) >= WrongType && !errors.Is(err, ErrShard) // a shard fails most names
 }
+
+// isRedirect reports whether a shard has not run a command because its hash slot has moved or is migrating.
+func isRedirect(err error) bool {
+	return slices.ContainsFunc([]string{"MOVED ", "ASK ", "TRYAGAIN"}, func(code string) bool { return redis.HasErrorPrefix(err, code) })
+}

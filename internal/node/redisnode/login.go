@@ -51,7 +51,7 @@ func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context
 	defer finish()
 	result := make(chan error)
 	n.background.Go(func() {
-		err := s.logIn(ctx, n.queue.timeout)
+		err := s.logIn(ctx, n.readTimeout)
 		if err == nil {
 			err = first(ctx)
 		}

@@ -78,11 +78,11 @@ func (n *Node) onSessionConnect(ctx context.Context, conn *redis.Conn) error {
 	return n.opt.OnConnect(ctx, conn)
 }
 
-// newLoginClient returns the client of the node's sessions, which never retries and observes the node timeout. It skips
+// newLoginClient returns the client of the node's sessions, which never retries and observes readTimeout. It skips
 // the optional parts of the handshake, which cost round trips and which old or managed servers reject. Of the user's
 // options it copies only what a login needs, and not, for example, client-side caching.
 func (n *Node) newLoginClient() *redis.Client {
-	opt, timeout := n.opt, n.dialer.timeout
+	opt, timeout := n.opt, n.readTimeout
 	o := &redis.Options{
 		Network: opt.Network, Addr: opt.Addr, DB: opt.DB, ClientName: opt.ClientName,
 		Username: opt.Username, Password: opt.Password,

@@ -27,5 +27,6 @@ const (
 var (
 	edgeCases      = test(memnode, "TestConformance_EdgeCases")
 	batchScripts   = test(memnode, "TestBatch_.*")
+	redirectOrder  = test(redisnode, "TestRouter_ReleaseNeverOvertakesRedirectedAcquire")
 	batchTransport = test(redisnode, "TestBatch_.*")
 )

@@ -37,3 +37,74 @@ func StartCluster(tb testing.TB, n int, args ...string) ([]*Server, *redis.Clust
 	tb.Cleanup(func() { _ = client.Close() })
 	return servers, client
 }
+
+// JoinCluster starts a master without slots, and waits until it and the members know each other.
+func JoinCluster(tb testing.TB, members []*Server) *Server {
+	tb.Helper()
+	ctx, s := tb.Context(), Start(tb, 1, members[0].args...)[0]
+	knows := func(a, b *Server) bool {
+		return strings.Contains(a.DB.ClusterNodes(ctx).Val(), b.DB.ClusterMyID(ctx).Val())
+	}
+	for _, member := range members {
+		host, port, _ := net.SplitHostPort(member.Addr)
+		s.run(tb, "cluster", "meet", host, port)
+		Eventually(tb, "the servers know each other", func() bool { return knows(s, member) && knows(member, s) })
+	}
+	Eventually(tb, "the cluster is up for "+s.Addr, func() bool { return strings.Contains(s.DB.ClusterInfo(ctx).Val(), "cluster_state:ok") })
+	return s
+}
+
+// MoveSlot migrates the hash slot of key, one key at a time.
+func MoveSlot(tb testing.TB, key string, from, to *Server) {
+	tb.Helper()
+	ctx := tb.Context()
+	slot, target := int(from.DB.ClusterKeySlot(ctx, key).Val()), to.DB.ClusterMyID(ctx).Val()
+	host, port, _ := net.SplitHostPort(to.Addr)
+	to.run(tb, "cluster", "setslot", slot, "importing", from.DB.ClusterMyID(ctx).Val())
+	from.run(tb, "cluster", "setslot", slot, "migrating", target)
+	Eventually(tb, "the slot is empty", func() bool {
+		keys := from.DB.ClusterGetKeysInSlot(ctx, slot, 1).Val()
+		for _, key := range keys {
+			from.run(tb, "migrate", host, port, key, 0, waitTimeout.Milliseconds())
+		}
+		return len(keys) == 0
+	})
+	to.run(tb, "cluster", "setslot", slot, "node", target)
+	from.run(tb, "cluster", "setslot", slot, "node", target)
+	// Until then, a message that is still in transit could undo the move.
+	Eventually(tb, "the source knows the new epoch", func() bool {
+		return epochOf(ctx, from, target) == epochOf(ctx, to, target)
+	})
+}
+
+// epochOf returns the configuration epoch that s knows for the server with that ID.
+func epochOf(ctx context.Context, s *Server, id string) string {
+	for line := range strings.Lines(s.DB.ClusterNodes(ctx).Val()) {
+		if fields := strings.Fields(line); fields[0] == id {
+			return fields[6]
+		}
+	}
+	return ""
+}
+
+// FailOver makes successor a replica of master, and then promotes it without a loss of data.
+func FailOver(tb testing.TB, master, successor *Server) {
+	tb.Helper()
+	reports := func(s *Server, state string) func() bool {
+		return func() bool { return strings.Contains(s.DB.Info(tb.Context(), "replication").Val(), state) }
+	}
+	successor.run(tb, "cluster", "replicate", master.DB.ClusterMyID(tb.Context()).Val())
+	Eventually(tb, "the replica is in sync", reports(successor, "master_link_status:up"))
+	Eventually(tb, "the master knows its replica", func() bool {
+		return strings.Contains(master.DB.ClusterNodes(tb.Context()).Val(), "slave "+master.DB.ClusterMyID(tb.Context()).Val())
+	})
+	successor.run(tb, "cluster", "failover")
+	Eventually(tb, "the master has stepped down", reports(master, "role:slave"))
+}
+
+func (s *Server) run(tb testing.TB, command ...any) {
+	tb.Helper()
+	if err := s.DB.Do(tb.Context(), command...).Err(); err != nil {
+		tb.Fatalf("%v: %v", command, err)
+	}
+}

@@ -46,16 +46,25 @@ func (s *SlowServer) serve(conn net.Conn) {
 		}
 		time.Sleep(time.Duration(s.delay.Load()))
 		time.Sleep(time.Until(time.Unix(0, s.stalledUntil.Load())))
-		reply := ":1\r\n"
-		switch strings.ToLower(fmt.Sprintf("%s", command[0])) {
-		case "hello", "client", "info":
-			reply = "-ERR unknown command\r\n"
-		case "ping":
-			reply = "+PONG\r\n"
-		}
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Minute)) // go-redis may leave a failed login open
-		if _, err := io.WriteString(conn, reply); err != nil {
+		if _, err := io.WriteString(conn, replyTo(command)); err != nil {
 			return
 		}
+	}
+}
+
+const granted = ":1\r\n"
+
+// replyTo returns a reply that lets a login succeed, and grants every operation.
+func replyTo(command []any) string {
+	switch strings.ToLower(fmt.Sprintf("%s", command[0])) {
+	case "hello", "client", "info", "subscribe":
+		return "-ERR unknown command\r\n"
+	case "ping":
+		return "+PONG\r\n"
+	case "command":
+		return "*0\r\n"
+	default:
+		return granted
 	}
 }

@@ -1,0 +1,36 @@
+package redisnode
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+// minLimitedPipeline is the smallest pipeline whose size may be the reason that it is slow.
+const minLimitedPipeline = 4
+
+// observePipeline halves the next pipeline of a wrapped client if this one has taken a whole node timeout.
+//
+// Such a client sends one pipeline at a time, and returns its replies together. An extension therefore waits for the
+// pipeline in flight and for all of its own, which under overload can take longer than its lease has left.
+func (q *sendQueue) observePipeline(calls int, took time.Duration) {
+	_, isWrapped := q.conn.conn.(*clientConn)
+	wasTooLarge := took >= q.timeout && calls >= minLimitedPipeline
+	if q.pipelineLimit = 0; isWrapped && wasTooLarge {
+		q.pipelineLimit = calls / 2
+	}
+}
+
+// preparePipeline returns how many calls the next pipeline may have. If it is limited, the extensions do not count, and
+// go first. They neither set nor remove a lock, so they may overtake any call.
+func (q *sendQueue) preparePipeline() int {
+	if q.pipelineLimit == 0 {
+		return maxInflight
+	}
+	extensions := q.dequeueFunc(func(c *node.Call) bool { return c.Op.Kind == node.Extend })
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.calls = slices.Insert(q.calls, 0, extensions...)
+	return len(extensions) + q.pipelineLimit
+}

@@ -1,0 +1,179 @@
+package redisnode
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
+)
+
+var redirects = map[string]string{"MOVED": replyMoved, "ASK": replyAsk, "TRYAGAIN": replyTryAgain}
+
+// redirectAcquire makes the old shard redirect acquires after one delay, and a shard run them after another. TRYAGAIN
+// names no other shard, so it is sent only once.
+func (f *fakeCluster) redirectAcquire(redirect string, redirectDelay, runDelay time.Duration, result string) {
+	isRepeated := false
+	f.setReaction(func(shard string, kind node.Kind) (time.Duration, string) {
+		switch {
+		case kind != node.Acquire:
+			return 0, replyGranted
+		case shard == newShard || isRepeated:
+			return runDelay, result
+		}
+		isRepeated = redirect == replyTryAgain
+		return redirectDelay, redirect
+	})
+}
+
+// The slot map stays outdated, as it does if its source has not heard of the move.
+func TestRouter_RunsRedirectedAcquireOnce(t *testing.T) {
+	for name, redirect := range redirects {
+		for result, want := range map[string]node.Delivery{replyGranted: node.Replied, replyLost: node.InDoubt} {
+			runFakeCluster(t, name, dedicated, func(t *testing.T, f *fakeCluster) {
+				f.redirectAcquire(redirect, 0, 0, result)
+				if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); v.Delivery != want {
+					t.Errorf("%+v", v)
+				}
+				f.wantRan(t, node.Acquire)
+			})
+		}
+	}
+}
+
+func TestRouter_RepeatsNoAcquireAfterFailover(t *testing.T) {
+	for name, open := range transports {
+		runFakeCluster(t, name, open, func(t *testing.T, f *fakeCluster) {
+			f.setReaction(func(shard string, _ node.Kind) (time.Duration, string) {
+				f.owner, f.refusing = newShard, oldShard
+				return 0, map[string]string{oldShard: replyLost, newShard: replyGranted}[shard]
+			})
+			if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); v.Delivery != node.InDoubt {
+				t.Errorf("%+v", v)
+			}
+			f.wantRan(t, node.Acquire)
+		})
+	}
+}
+
+func TestRouter_ReleaseFollowsAcquireDespiteNewMap(t *testing.T) {
+	for name, open := range transports {
+		runFakeCluster(t, name, open, func(t *testing.T, f *fakeCluster) {
+			f.setReaction(func(_ string, kind node.Kind) (time.Duration, string) {
+				return map[node.Kind]time.Duration{node.Acquire: 10 * moment}[kind], replyGranted
+			})
+			f.Put(call(nil, node.Acquire, "x", "a"))
+			time.Sleep(moment)
+			f.learnOfMove()
+			f.Put(call(nil, node.Release, "x", "a"))
+			f.Put(call(nil, node.Release, "y", "another holder, which need not wait"))
+			f.wantRan(t, node.Release, node.Acquire, node.Release)
+		})
+	}
+}
+
+func TestRouter_ReleaseNeverOvertakesRedirectedAcquire(t *testing.T) {
+	acquireAndRelease := func(f *fakeCluster) {
+		f.Put(call(nil, node.Acquire, "x", "a"))
+		time.Sleep(moment)
+		f.Put(call(nil, node.Release, "x", "a"))
+	}
+	for name, redirect := range redirects {
+		runFakeCluster(t, "before "+name, dedicated, func(t *testing.T, f *fakeCluster) {
+			f.redirectAcquire(redirect, 10*moment, moment, replyGranted)
+			acquireAndRelease(f)
+			f.wantRan(t, node.Release)
+		})
+		runFakeCluster(t, "after "+name, dedicated, func(t *testing.T, f *fakeCluster) {
+			f.redirectAcquire(redirect, 0, 10*moment, replyGranted)
+			acquireAndRelease(f)
+			f.wantRan(t, node.Acquire, node.Release)
+		})
+	}
+	runFakeCluster(t, "behind another redirect", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.redirectAcquire(replyAsk, 0, 10*moment, replyGranted)
+		f.Put(call(nil, node.Acquire, "y", "b"))
+		time.Sleep(moment)
+		acquireAndRelease(f)
+		f.wantRan(t, node.Acquire, node.Release) // the acquire is that of y
+	})
+}
+
+func TestRouter_UnsentCallsFollowNewMap(t *testing.T) {
+	for name, open := range transports {
+		for fault, fail := range map[string]func(*fakeCluster){
+			"gone": func(f *fakeCluster) { f.refusing, f.hung = oldShard, oldShard },
+			"hung": func(f *fakeCluster) { f.hung = oldShard },
+		} {
+			runFakeCluster(t, name+"/"+fault, open, func(t *testing.T, f *fakeCluster) {
+				time.Sleep(time.Minute)
+				f.update(func() { f.owner = newShard; fail(f) })
+				began := time.Now()
+				if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); v.Verdict != node.Granted || time.Since(began) > fakeTimeout/2 {
+					t.Errorf("after %v: %+v", time.Since(began), v)
+				}
+				f.wantRan(t, node.Acquire)
+			})
+		}
+	}
+}
+
+func TestRouter_ClosesConnectionToFormerShard(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.learnOfMove()
+		for range 100 {
+			if err := verify(f); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Second)
+		}
+		f.update(func() {
+			if f.conns[oldShard] != 0 || f.conns[newShard] == 0 {
+				t.Errorf("open connections: %v", f.conns)
+			}
+		})
+	})
+}
+
+func TestRouter_BoundsReloadsDuringMigration(t *testing.T) {
+	const seconds, loadsPerSecond = 2, 6
+	for name, redirect := range redirects {
+		runFakeCluster(t, name, dedicated, func(t *testing.T, f *fakeCluster) {
+			f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, redirect })
+			for range seconds * time.Second / moment {
+				f.Put(call(nil, node.Verify, "x", "a"))
+				time.Sleep(moment)
+			}
+			f.update(func() {
+				if f.loads > seconds*loadsPerSecond {
+					t.Errorf("the map was loaded %d times", f.loads)
+				}
+			})
+		})
+	}
+}
+
+func TestOpenCluster_KeepsReadTimeout(t *testing.T) {
+	patient := func(c *redis.ClusterClient) *Node { return new(ServerRegistry).OpenCluster("cluster", c, time.Minute) }
+	runFakeCluster(t, "dedicated", patient, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.hung = oldShard })
+		for _, what := range []string{"a reply", "a login"} {
+			if began := time.Now(); verify(f) == nil || time.Since(began) > 2*fakeTimeout {
+				t.Errorf("%s was awaited for %v", what, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestOpenCluster_KeepsDialRetries(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.refusing = newShard })
+		f.learnOfMove()
+		time.AfterFunc(250*time.Millisecond, func() { f.update(func() { f.refusing = "" }) })
+		if err := verify(f); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -6,6 +6,7 @@ go 1.26.0
 // current, as it carries every lock command.
 require (
 	github.com/anishathalye/porcupine v1.0.2
+	github.com/felixge/httpsnoop v1.1.0
 	github.com/gomodule/redigo v1.9.3
 	github.com/google/uuid v1.6.0
 	github.com/redis/go-redis/v9 v9.19.0

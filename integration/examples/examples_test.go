@@ -189,6 +189,13 @@ func TestExamples(t *testing.T) {
 	})
 
 	t.Run("routers", func(t *testing.T) { routers(t, p) })
+	t.Run("routers after a lost lease", func(t *testing.T) {
+		t.Parallel()
+		cmd := exec.Command("go", "test", "-C", "../../examples", "-tags=nomsgpack", "-vet=off", "./routers")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+	})
 }
 
 // routers checks that each order has its own lock, whichever router reads its id. A request without the lock must not reach the handler.

@@ -52,7 +52,7 @@ func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l }
 
 // WithRefusal sets the function that responds to refused requests, for example with JSON. It receives the status and
 // the cause, which should not be disclosed to the client. Retry-After is already set if retrying can help. If write is
-// nil or unset, the response is a line of plain text.
+// nil or unset, the response is a line of plain text. It also responds for a canceled handler; see [Middleware].
 func WithRefusal(write func(w http.ResponseWriter, r *http.Request, status int, err error)) Option {
 	return func(c *config) { c.writeRefusal = write }
 }
@@ -74,8 +74,13 @@ func Name(parts ...string) string {
 // one if lock returns nil. Build lock names with [Name]. The lease is renewed automatically and released when the
 // handler returns or panics. [redlock.FromContext] gives the handler the lease and its fencing token.
 //
-// If the lease is lost, the request context is canceled with a cause that matches [redlock.ErrLeaseLost]. The handler
-// must then stop and respond with an error, since another request may acquire the lock.
+// If the lease is lost, the request context is canceled with a cause that matches [redlock.ErrLeaseLost], although the
+// client still waits. The handler must then stop, since another request may acquire the lock. If the lock client shuts
+// down, the cause is [redlock.ErrClosed]. In both cases, if the handler returns without having written a status or a
+// body, its headers are discarded and the response is 503 Service Unavailable. Part of its work may have been done.
+//
+// The handler gets a wrapper of the [http.ResponseWriter]. It has the same optional interfaces of the standard library,
+// such as [http.Flusher] and [http.Hijacker], and its Unwrap method returns the original.
 //
 // A request that does not acquire the lock receives one of these statuses:
 //
@@ -100,16 +105,28 @@ func Middleware(lock func(r *http.Request) redlock.Locker, opts ...Option) func(
 				next.ServeHTTP(w, r)
 				return
 			}
-			served := false
-			err := c.runLocked(r.Context(), l, func(ctx context.Context) error {
-				served = true
-				next.ServeHTTP(w, r.WithContext(ctx))
-				return nil
-			})
-			if !served { // otherwise the handler has responded
-				c.refuse(w, r, err)
-			}
+			c.serve(w, r, l, next)
 		})
+	}
+}
+
+// serve calls next under l, and responds itself if next does not run, or is canceled before it responds.
+func (c *config) serve(w http.ResponseWriter, r *http.Request, l redlock.Locker, next http.Handler) {
+	var resp *response
+	var cause error
+	err := c.runLocked(r.Context(), l, func(ctx context.Context) error {
+		resp = newResponse(w)
+		next.ServeHTTP(resp.writer(), r.WithContext(ctx))
+		cause = context.Cause(ctx)
+		return nil
+	})
+	// Not err: if only the release fails or finds the lease lost, the handler has done all its work.
+	canceledByLock := errors.Is(cause, redlock.ErrLeaseLost) || errors.Is(cause, redlock.ErrClosed)
+	switch {
+	case resp == nil:
+		c.refuse(w, r, err)
+	case canceledByLock && resp.replace():
+		c.refuse(w, r, cause)
 	}
 }
 
@@ -186,7 +203,7 @@ func isEmptyName(err error) bool {
 	return ok && e.Name == "" && errors.Is(err, redlock.ErrInvalidName)
 }
 
-// refuse responds to a request that failed to acquire its lock.
+// refuse responds to a request that failed to acquire or to keep its lock.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if isEmptyName(err) {
 		err = fmt.Errorf("%w: a part of it is missing in the request; "+

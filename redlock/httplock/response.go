@@ -1,0 +1,111 @@
+package httplock
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/felixge/httpsnoop"
+)
+
+var errReplaced = errors.New("httplock: the handler was canceled, and a response has already been sent")
+
+// A response tracks whether a handler has begun to respond, so that the middleware can respond in its place.
+type response struct {
+	w        http.ResponseWriter
+	header   http.Header // as it was before the handler ran
+	started  atomic.Bool
+	replaced atomic.Bool
+}
+
+// ginWriter is the part of gin.ResponseWriter that shows its state. gin's handlers write to it directly, whichever
+// writer a middleware passes on.
+type ginWriter interface {
+	Written() bool
+	Status() int
+}
+
+func newResponse(w http.ResponseWriter) *response {
+	return &response{w: w, header: w.Header().Clone()}
+}
+
+// replace reports whether the handler has sent nothing. If so, it discards the handler's headers, which describe
+// another body, and its later output: echo writes a handler's error only after the middleware has returned.
+func (r *response) replace() bool {
+	if r.started.Load() {
+		return false
+	}
+	if g, ok := r.w.(ginWriter); ok && (g.Written() || g.Status() > http.StatusOK) {
+		return false
+	}
+	r.replaced.Store(true)
+	clear(r.w.Header())
+	maps.Copy(r.w.Header(), r.header)
+	return true
+}
+
+// writer returns the writer for the handler, which has the same optional interfaces as r.w.
+func (r *response) writer() http.ResponseWriter {
+	return httpsnoop.Wrap(r.w, httpsnoop.Hooks{
+		WriteHeader: func(httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc { return r.writeHeader },
+		Write:       func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc { return trackWrite(r, next) },
+		WriteString: func(next httpsnoop.WriteStringFunc) httpsnoop.WriteStringFunc { return trackWrite(r, next) },
+		ReadFrom:    r.trackReadFrom,
+		Flush:       r.trackFlush, // also called for FlushError
+		Hijack:      r.trackHijack,
+	})
+}
+
+func (r *response) writeHeader(status int) {
+	if r.replaced.Load() {
+		return
+	}
+	if status >= http.StatusOK || status == http.StatusSwitchingProtocols { // others precede the final status
+		r.started.Store(true)
+	}
+	r.w.WriteHeader(status)
+}
+
+func trackWrite[T []byte | string](r *response, next func(T) (int, error)) func(T) (int, error) {
+	return func(data T) (int, error) {
+		if r.replaced.Load() {
+			return 0, errReplaced
+		}
+		r.started.Store(true)
+		return next(data)
+	}
+}
+
+func (r *response) trackReadFrom(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
+	return func(src io.Reader) (int64, error) {
+		if r.replaced.Load() {
+			return 0, errReplaced
+		}
+		n, err := next(src)
+		if n > 0 { // unlike an empty Write, an empty copy sends no status
+			r.started.Store(true)
+		}
+		return n, err
+	}
+}
+
+func (r *response) trackFlush(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
+	return func() {
+		r.started.Store(true)
+		next()
+	}
+}
+
+func (r *response) trackHijack(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
+	return func() (net.Conn, *bufio.ReadWriter, error) {
+		conn, buffer, err := next()
+		if err == nil {
+			r.started.Store(true)
+		}
+		return conn, buffer, err
+	}
+}

@@ -1,0 +1,186 @@
+package httplock_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/redlock/httplock"
+	"github.com/redquorum/locks/testing/fakelock"
+)
+
+const unavailableText = "The service is not available at the moment. Please try again later.\n"
+
+// loseAfter returns a handler that calls work under a lock, loses the lease, and returns silently.
+func loseAfter(t *testing.T, work func(http.ResponseWriter), opts ...httplock.Option) http.Handler {
+	f := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second)))
+	locked := httplock.Middleware(func(*http.Request) redlock.Locker { return f.Client().Mutex("order") },
+		append(opts, httplock.WithWaiting())...)
+	return locked(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		work(w)
+		f.Lose("order")
+		<-r.Context().Done()
+	}))
+}
+
+// post sends a request to h on a real server, which must log nothing, such as a superfluous WriteHeader.
+func post(t *testing.T, h http.Handler) *http.Response {
+	t.Helper()
+	var log strings.Builder
+	done := make(chan struct{}) // Close does not wait for hijacked connections
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer close(done)
+		h.ServeHTTP(w, r)
+	}))
+	server.Config.ErrorLog = slog.NewLogLogger(slog.NewTextHandler(&log, nil), slog.LevelError)
+	server.Start()
+	t.Cleanup(server.Close)
+	resp, err := server.Client().Post(server.URL, "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		resp.Body.Close()
+		if <-done; log.Len() > 0 {
+			t.Errorf("the server has logged: %s", &log)
+		}
+	})
+	return resp
+}
+
+func wantResponse(t *testing.T, resp *http.Response, status int, body string) {
+	t.Helper()
+	if got, err := io.ReadAll(resp.Body); resp.StatusCode != status || string(got) != body || err != nil {
+		t.Errorf("%d %q, error %v; want %d %q", resp.StatusCode, got, err, status, body)
+	}
+}
+
+func TestMiddleware_RespondsOnlyIfCanceledHandlerHasNot(t *testing.T) {
+	type writer = http.ResponseWriter
+	for name, tt := range map[string]struct {
+		work   func(writer)
+		status int
+		body   string
+	}{
+		"nothing":     {func(writer) {}, 503, unavailableText},
+		"early hints": {func(w writer) { w.WriteHeader(http.StatusEarlyHints) }, 503, unavailableText},
+		"failed copy": {func(w writer) { _, _ = io.Copy(w, iotest.ErrReader(context.Canceled)) }, 503, unavailableText},
+		"WriteHeader": {func(w writer) { w.WriteHeader(http.StatusCreated) }, 201, ""},
+		"Write":       {func(w writer) { _, _ = w.Write([]byte("paid")) }, 200, "paid"},
+		"empty Write": {func(w writer) { _, _ = w.Write(nil) }, 200, ""},
+		"WriteString": {func(w writer) { _, _ = io.WriteString(w, "paid") }, 200, "paid"},
+		"ReadFrom":    {func(w writer) { _, _ = io.CopyN(w, strings.NewReader("paid"), 4) }, 200, "paid"},
+		"Flush":       {func(w writer) { _ = http.NewResponseController(w).Flush() }, 200, ""},
+		"Hijack": {func(w writer) {
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				_, _ = io.WriteString(conn, "HTTP/1.0 202 Accepted\r\n\r\nraw")
+				conn.Close()
+			}
+		}, 202, "raw"},
+	} {
+		t.Run(name, func(t *testing.T) { wantResponse(t, post(t, loseAfter(t, tt.work)), tt.status, tt.body) })
+	}
+}
+
+func TestMiddleware_StatusOfSilentHandler(t *testing.T) {
+	for ending, want := range map[string]int{
+		"maximum hold": 503, "outage": 503, "shutdown": 503,
+		"success": 200, "own release": 200, "failed release": 200, "client gone": 200,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := fakelock.New(t, fakelock.WithClientOptions(redlock.WithMaxHold(time.Minute)))
+			ctx, disconnect := context.WithCancel(t.Context())
+			defer disconnect()
+			w := serve(ctx, f, "7", func(_ http.ResponseWriter, r *http.Request) {
+				switch lease, _ := redlock.FromContext(r.Context()); ending {
+				case "outage", "failed release":
+					f.Node(0).Stop()
+					f.Node(1).Stop()
+				case "shutdown":
+					go f.Client().Close()
+				case "own release":
+					locktest.WantErr(t, lease.Release(ctx), nil)
+				case "client gone":
+					disconnect()
+				}
+				if want != http.StatusOK {
+					<-r.Context().Done()
+				}
+			})
+			if w.Code != want {
+				t.Errorf("%s: status %d, want %d", ending, w.Code, want)
+			}
+		})
+	}
+}
+
+func TestWithRefusal_ReplacesCanceledResponse(t *testing.T) {
+	h := loseAfter(t, func(w http.ResponseWriter) {
+		w.Header().Set("Content-Length", "1000")
+		w.Header().Set("Cache-Control", "max-age=3600")
+	}, httplock.WithRefusal(func(w http.ResponseWriter, _ *http.Request, status int, err error) {
+		if errors.Is(err, redlock.ErrLeaseLost) {
+			w.WriteHeader(status)
+		}
+	}))
+	resp := post(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		h.ServeHTTP(w, r)
+	}))
+	wantResponse(t, resp, http.StatusServiceUnavailable, "")
+	if resp.Header.Get("Cache-Control") != "no-store" || resp.Header.Get("Retry-After") == "" {
+		t.Errorf("header %v", resp.Header)
+	}
+}
+
+func TestMiddleware_Streams(t *testing.T) {
+	received, acknowledge := context.WithCancel(t.Context())
+	defer acknowledge()
+	resp := post(t, loseAfter(t, func(w http.ResponseWriter) {
+		c, limit := http.NewResponseController(w), time.Now().Add(time.Hour)
+		_, err := io.WriteString(w, "first\n")
+		if err := errors.Join(err, c.EnableFullDuplex(), c.SetReadDeadline(limit), c.SetWriteDeadline(limit), c.Flush()); err != nil {
+			t.Error(err)
+			return
+		}
+		<-received.Done()
+		_, _ = io.WriteString(w, "second\n")
+	}))
+	if line, err := bufio.NewReader(resp.Body).ReadString('\n'); line != "first\n" {
+		t.Errorf("%q, error %v", line, err)
+	}
+	acknowledge()
+	wantResponse(t, resp, http.StatusOK, "second\n")
+}
+
+func is[T any](w http.ResponseWriter) bool {
+	_, ok := w.(T)
+	return ok
+}
+
+func TestMiddleware_KeepsOptionalInterfaces(t *testing.T) {
+	interfaces := func(w http.ResponseWriter) []bool {
+		return []bool{is[http.Flusher](w), is[http.Hijacker](w), is[io.ReaderFrom](w), is[http.Pusher](w), is[io.StringWriter](w)}
+	}
+	var got []bool
+	h := loseAfter(t, func(w http.ResponseWriter) { got = interfaces(w) })
+	post(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, outer := range []http.ResponseWriter{httptest.NewRecorder(), struct{ http.ResponseWriter }{httptest.NewRecorder()}, w} {
+			if h.ServeHTTP(outer, r); !slices.Equal(got, interfaces(outer)) {
+				t.Errorf("%T: %v, want %v", outer, got, interfaces(outer))
+			}
+		}
+	}))
+}

@@ -68,8 +68,13 @@ Losing the lock:
   If the lock is already lost, or redlock itself was paused for too long, CMD gets
   KILL immediately. Only fencing protects against its writes in the meantime.
 
-  Processes of another user, as under sudo, cannot be stopped, and keep running
-  without the lock. redlock warns if it has to stop one. Run redlock as that user.
+Jobs that redlock cannot stop:
+  These keep running without the lock. Run redlock where the job runs and as its
+  user, or fence the job's writes.
+
+  sudo                          another user; redlock warns
+  su -c, runuser -c, setsid     another session; redlock warns on Linux
+  docker exec, docker run, ssh  only the client is stopped; there is no warning
 
 Exit codes:
   64        invalid command line, lock name or master URL

@@ -14,8 +14,9 @@ import (
 
 // child is the running command and its descendants.
 type child struct {
-	process                 // platform-specific
-	exited  chan exitStatus // receives exactly one value
+	process                  // platform-specific
+	exited   chan exitStatus // receives exactly one value
+	sessions otherSessions
 }
 
 // exitStatus describes how the command exited.
@@ -32,6 +33,7 @@ func startChild(j *Job) (*child, error) {
 	if err := c.guardian.start(env); err != nil {
 		j.Warn(fmt.Errorf("the command's processes would survive if redlock is killed: %w", err))
 	}
+	c.sessions.track()
 	start := func(path string, argv []string) error {
 		return c.start(&exec.Cmd{Path: path, Args: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	}

@@ -35,9 +35,13 @@ func (d *descendants) groups() map[int]bool {
 func abandonedGroups(session, redlockGroup, commandGroup int) map[int]bool {
 	outer := os.Getenv(OuterVariable) // a nested redlock only appends to it
 	return groupsBelow(session, map[int]bool{redlockGroup: true}, func(p procStat) bool {
-		environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid)) // fails for other users' processes
-		return p.group == commandGroup || outer != "" && bytes.Contains(environ, []byte(OuterVariable+"="+outer))
+		return p.group == commandGroup || outer != "" && environContains(p.pid, OuterVariable+"="+outer)
 	})
+}
+
+func environContains(pid int, text string) bool {
+	environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // fails for other users' processes
+	return bytes.Contains(environ, []byte(text))
 }
 
 // groupsBelow returns the process groups of the roots in a session and of their descendants, except the spared ones.
@@ -61,22 +65,15 @@ func groupsBelow(session int, spared map[int]bool, isRoot func(procStat) bool) m
 	return groups
 }
 
-type procStat struct{ pid, parent, group, session int }
+type procStat struct {
+	pid, parent, group, session int
+	isZombie                    bool
+}
 
-// sessionProcesses returns the other processes of a session. It returns nil if /proc is missing or belongs to another
-// PID namespace.
+// sessionProcesses returns the other processes of a session.
 func sessionProcesses(session int) (processes []procStat) {
-	self := os.Getpid()
-	if link, _ := os.Readlink("/proc/self"); link != strconv.Itoa(self) {
-		return nil
-	}
-	entries, _ := os.ReadDir("/proc") // a partial list is still useful
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil || pid == self {
-			continue
-		}
-		if sid, err := unix.Getsid(pid); err != nil || sid != session { // much cheaper than reading the file
+	for pid, sid := range sessionsByPID() {
+		if sid != session || pid == os.Getpid() {
 			continue
 		}
 		if p, err := readProcStat(pid); err == nil && p.session == session {
@@ -84,6 +81,26 @@ func sessionProcesses(session int) (processes []procStat) {
 		}
 	}
 	return processes
+}
+
+// sessionsByPID returns the session of every process, which is much cheaper than reading its procStat. It returns nil
+// if /proc is missing or belongs to another PID namespace.
+func sessionsByPID() map[int]int {
+	if link, _ := os.Readlink("/proc/self"); link != strconv.Itoa(os.Getpid()) {
+		return nil
+	}
+	sessions := make(map[int]int)
+	entries, _ := os.ReadDir("/proc") // a partial list is still useful
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if sid, err := unix.Getsid(pid); err == nil {
+			sessions[pid] = sid
+		}
+	}
+	return sessions
 }
 
 func readProcStat(pid int) (procStat, error) {
@@ -95,5 +112,6 @@ func readProcStat(pid int) (procStat, error) {
 	fields := stat[bytes.LastIndexByte(stat, ')')+1:] // the command name may contain spaces and parentheses
 	var state string
 	_, err = fmt.Sscan(string(fields), &state, &p.parent, &p.group, &p.session)
+	p.isZombie = state == "Z"
 	return p, err
 }

@@ -18,6 +18,10 @@ import (
 // guardianArgument makes this program a guardian. It is not a subcommand, so that help and completion omit it.
 const guardianArgument = "__guardian"
 
+// helperMark is in the environment of redlock's own helper processes, so that neither it nor an enclosing redlock
+// reports them as survivors of the command.
+const helperMark = "_REDLOCK_HELPER=1"
+
 // guardian is a second redlock process that kills the command's processes if redlock dies, since nothing renews their
 // lock any more. It notices the death when its standard input, a pipe from redlock, is closed.
 type guardian struct {
@@ -38,7 +42,7 @@ func (g *guardian) start(env []string) error {
 		}
 	}
 	cmd := &exec.Cmd{
-		Path: path, Args: []string{"redlock", guardianArgument}, Env: env,
+		Path: path, Args: []string{"redlock", guardianArgument}, Env: append([]string{helperMark}, env...),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if g.pipe, err = cmd.StdinPipe(); err != nil {

@@ -67,6 +67,7 @@ func startSignalProbe() <-chan time.Time {
 		return nil
 	}
 	cmd := exec.Command("cat") // exits with redlock, which holds its stdin
+	cmd.Env = append(os.Environ(), helperMark)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if _, err := cmd.StdinPipe(); err != nil || cmd.Start() != nil {
 		return nil

@@ -59,8 +59,9 @@ func (j *Job) Run(signals chan os.Signal) (Result, error) {
 	status := w.wait(filterBroadcasts(signals))
 	hadLeftovers := c.cleanUp()
 	interrupted := w.signaled || w.cause != nil || status.signal != 0
-	if interrupted { // a command that ends by itself may have started another user's daemon on purpose
+	if interrupted { // a command that ends by itself may have started a daemon on purpose
 		w.warnIfUnstoppable()
+		w.warnIfOtherSession()
 	}
 	w.warning.Wait()
 	return Result{Code: status.code, Signal: status.signal, Stopped: w.stopError(), KilledLeftovers: hadLeftovers && !interrupted}, nil

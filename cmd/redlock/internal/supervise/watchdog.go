@@ -28,7 +28,7 @@ type watchdog struct {
 	cause    error     // why the command was stopped, or may have run without the lock
 	byPolicy bool      // the cause is a limit of the policy, not the loss of the lease
 
-	unstoppable bool           // some processes may not be signaled
+	unstoppable bool           // some processes belong to another user or session
 	warning     sync.WaitGroup // the goroutine that reports them
 }
 
@@ -142,4 +142,17 @@ func (w *watchdog) warnIfUnstoppable() {
 		w.warn(errors.New("cannot stop the command's processes that run as another user, so they may keep running " +
 			"without the lock. Run redlock as that user"))
 	})
+}
+
+// warnIfOtherSession warns if a process of the command survives in another session, unless there has been a warning.
+func (w *watchdog) warnIfOtherSession() {
+	if w.unstoppable {
+		return
+	}
+	if pid := w.child.sessions.survivor(); pid != 0 {
+		w.unstoppable = true
+		w.warn(fmt.Errorf("the command's processes in another session, such as PID %d, were not stopped, and keep "+
+			"running without the lock. Unless they are daemons, start them without setsid, and with runuser -u "+
+			"instead of su -c or runuser -c", pid))
+	}
 }

@@ -18,7 +18,7 @@ func DisableFileCompletion(cmd *cobra.Command, flags ...string) {
 // NoArgs rejects positional arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return UsageError("%s takes no arguments, got %q", cmd.CommandPath(), args[0])
+		return UsageError("%s takes no arguments, got %.80q", cmd.CommandPath(), args[0])
 	}
 	return nil
 }

@@ -2,6 +2,7 @@
 package root
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -70,16 +71,31 @@ masters. It also inspects locks and checks the masters' configuration.`,
 var missingUnitPattern = regexp.MustCompile(
 	`^invalid argument "([-+]?([0-9.]+))" for "(--[a-z-]+)" flag: time: missing unit`)
 
+// valuePattern matches a quoted string or a word.
+var valuePattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
+
+// abbreviate shortens the input that an error of pflag repeats, and keeps the flag's name and the cause.
+func abbreviate(message string) string {
+	message = valuePattern.ReplaceAllStringFunc(message, func(value string) string {
+		if short := fmt.Sprintf("%.80s", value); short != value {
+			return short + "..."
+		}
+		return value
+	})
+	return fmt.Sprintf("%.400s", message) // an unknown flag is not quoted, and may have many words
+}
+
 // flagError converts a flag parsing error to a usage error with a hint.
 func flagError(cmd *cobra.Command, err error) error {
-	if m := missingUnitPattern.FindStringSubmatch(err.Error()); m != nil {
+	message := abbreviate(err.Error())
+	if m := missingUnitPattern.FindStringSubmatch(message); m != nil {
 		return cli.UsageError("%s: %s has no unit; write for example %ss", m[3], m[1], m[2])
 	}
 	hint := ""
-	if cmd.Flags().NArg() > 1 && strings.HasPrefix(err.Error(), "unknown ") { // NAME CMD --flag
+	if cmd.Flags().NArg() > 1 && strings.HasPrefix(message, "unknown ") { // NAME CMD --flag
 		hint = "if it belongs to the command to run, write -- before the command; "
 	}
-	return cli.UsageError("%v (%ssee %s --help)", err, hint, cmd.CommandPath())
+	return cli.UsageError("%s (%ssee %s --help)", message, hint, cmd.CommandPath())
 }
 
 // rejectUnknownCommand returns a usage error for an unknown subcommand, suggesting similar names.
@@ -91,5 +107,5 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
 	}
-	return cli.UsageError("unknown command %q (%s)", args[0], hint)
+	return cli.UsageError("unknown command %.80q (%s)", args[0], hint)
 }

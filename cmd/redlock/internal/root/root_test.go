@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
 	"github.com/redquorum/locks/internal/env"
 )
@@ -127,5 +128,23 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 				t.Errorf("stderr %q is not one line", stderr)
 			}
 		})
+	}
+}
+
+func TestUsageErrors_AbbreviateInput(t *testing.T) {
+	for _, unit := range []string{"x", "0", "1d", `é "`} {
+		long := strings.Repeat(unit, 120_000)
+		for want, args := range map[string][]string{
+			`"--ttl"`:            {"run", "--ttl", long},
+			`"--permits"`:        {"run", "--permits", long + "x"},
+			`"--restart-guard"`:  {"status", "--restart-guard", long},
+			"unknown flag":       {"run", "--" + long},
+			"unknown command":    {long},
+			"takes no arguments": {"version", long},
+		} {
+			if code, _, stderr := clitest.RunInProcess(args...); code != cli.ExitUsage || len(stderr) > 1000 || !strings.Contains(stderr, want) {
+				t.Errorf("%s of %q: exit code %d, %d bytes: %.100s", want, unit, code, len(stderr), stderr)
+			}
+		}
 	}
 }

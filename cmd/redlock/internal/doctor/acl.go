@@ -30,5 +30,6 @@ func aclAdvice(prefix string) string {
 	if prefix == "" {
 		advice += "\n  Replace NAMES with a pattern that matches your lock names and no other keys."
 	}
+	advice += "\n  On Redis 6.0, omit resetchannels and the pattern after it."
 	return advice + "\n  Then run CONFIG REWRITE, or ACL SAVE if the server has an aclfile, or a restart loses the user."
 }

@@ -67,13 +67,16 @@ func (c *Client) warnIfLong(ttl, minHold time.Duration) {
 	}
 	const problem = "redlock: a lock lasts longer than WithMaxTTL; "
 	topic, message := dispatch.Advice, problem+"a restart of the master can end its minimum hold early"
+	length := slog.Duration("lasts", max(ttl, minHold))
 	switch {
 	case len(c.engine.Nodes()) > 1:
 		message = problem + "it is protected against a loss of data only while another master that has it can be reached"
 	case ttl > maxTTL:
-		topic, message = dispatch.Danger, problem+"a restart of the master can give it two holders"
+		topic, length = dispatch.Danger, slog.Duration("ttl", ttl)
+		message = "redlock: a lock's TTL exceeds WithMaxTTL, so a restart of the master can give it two holders; " +
+			"lower WithTTL or raise WithMaxTTL"
 	}
-	c.config.logs.WarnOnce(topic, message, slog.Duration("lasts", max(ttl, minHold)), slog.Duration("maxTTL", maxTTL))
+	c.config.logs.WarnOnce(topic, message, length, slog.Duration("maxTTL", maxTTL))
 }
 
 // warnGuardOff warns, once for each reason, that the restart guard cannot work. That is a danger to a user who has

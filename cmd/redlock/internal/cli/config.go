@@ -19,6 +19,9 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
+// DefaultTTL is the TTL of redlock run and of the library, unless one is set.
+const DefaultTTL = 10 * time.Second
+
 // Config holds the masters and client settings that the subcommands have in common.
 type Config struct {
 	env.Settings

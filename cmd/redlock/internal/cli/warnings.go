@@ -51,4 +51,4 @@ func (h warningHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h warningHandler) WithGroup(string) slog.Handler      { return h }
 
 // flagNames replaces the library's options with the corresponding flags.
-var flagNames = strings.NewReplacer("WithMaxTTL", "--max-ttl", "WithRestartGuard", "--restart-guard")
+var flagNames = strings.NewReplacer("WithTTL", "--ttl", "WithMaxTTL", "--max-ttl", "WithRestartGuard", "--restart-guard")

@@ -19,7 +19,8 @@ func TestRun_WarnsOfLongLock(t *testing.T) {
 	const warning = "redlock: warning: a lock lasts longer than --max-ttl"
 	single := redistest.Start(t, 1)
 	one, three := redistest.URLs(single), redistest.URLs(redistest.Start(t, 3))
-	clitest.TryLock(t, one, "-q", "--restart-guard", "on", "--max-ttl", "100ms", "ttl").ExpectText(0, "two holders")
+	clitest.TryLock(t, one, "-q", "--restart-guard", "on", "--max-ttl", "100ms", "--min-hold", "30s", "ttl").
+		ExpectText(0, "two holders; lower --ttl or raise --max-ttl (ttl=10s, maxTTL=100ms)")
 	clitest.AgeCards(t, single[0], time.Hour)
 	cron := []string{"--restart-guard", "on", "--max-ttl", "30s", "--min-hold", "1m"}
 	clitest.TryLock(t, one, append(cron, "-q", "quiet")...).Expect(0, 0, "")

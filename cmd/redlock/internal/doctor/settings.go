@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/redlock"
 )
@@ -27,6 +28,31 @@ func checkSettings(s *survey) (all []finding) {
 		all = append(all, finding{warning, w.Problem, w.Consequence, w.Advice})
 	}
 	return all
+}
+
+// checkTTL reports a TTL that outlasts a quarantine.
+func checkTTL(s *survey) []finding {
+	name, ttl := "TTL", s.config.TTL
+	if ttl == 0 {
+		name, ttl = "default TTL", cli.DefaultTTL
+	}
+	if ttl <= s.config.MaxTTL || !s.WantsGuard || s.IsSlotted() {
+		return nil
+	}
+	f := finding{
+		severity:    warning,
+		problem:     fmt.Sprintf("the %s of %v exceeds the maximum TTL of %v", name, ttl, s.config.MaxTTL),
+		consequence: "A quarantine can end before a lock with that TTL does, so a restart can give it two holders.",
+		advice:      fmt.Sprintf("Set REDLOCK_TTL=%v, or raise REDLOCK_MAX_TTL to %v for all clients.", s.config.MaxTTL, ttl),
+	}
+	switch {
+	case len(s.Nodes) > 1:
+		f.severity = note
+		f.consequence = "Such a lock is protected against a loss of data only while another master that has it can be reached."
+	case s.config.TTL == 0 && s.config.Name("REDLOCK_MAX_TTL") == "--max-ttl":
+		f.severity = note // flags stand for options in the clients' code, and there is none for their TTL
+	}
+	return []finding{f}
 }
 
 func checkSlots(s *survey) []finding {

@@ -69,7 +69,7 @@ func Command() *cobra.Command {
 	}
 	o.RegisterFlags(cmd)
 	f := cmd.Flags()
-	f.Var(durationflag.New(&o.TTL, 10*time.Second), "ttl", "time until the lock expires if redlock dies")
+	f.Var(durationflag.New(&o.TTL, cli.DefaultTTL), "ttl", "time until the lock expires if redlock dies")
 	f.Var(durationflag.New(&o.MaxTTL, o.MaxTTL), "max-ttl",
 		"quarantine of a restarted master if the other masters cannot determine it")
 	f.Var(durationflag.New(&o.wait, 0), "wait",

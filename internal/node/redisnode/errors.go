@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"syscall"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -86,5 +85,5 @@ func isServerError(err error) bool {
 
 // isClosedByPeer reports whether err means that the server, or something on the way, has closed the connection.
 func isClosedByPeer(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, errConnReset) || errors.Is(err, errConnBroken)
 }

@@ -32,7 +32,8 @@ import (
 )
 
 // Token is a fencing token: a positive number that is greater for each successive lease of a name, under the conditions
-// in docs/guarantees.md. Extending a lease does not change its token. The zero value is not a valid token.
+// in https://github.com/redquorum/locks/blob/HEAD/docs/guarantees.md.
+// Extending a lease does not change its token. The zero value is not a valid token.
 type Token int64
 
 // Guard records the highest token accepted for each name. Implementations must be safe for concurrent use.

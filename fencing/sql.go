@@ -64,7 +64,7 @@ func (g *SQLGuard) WithTxOptions(opts *sql.TxOptions) *SQLGuard {
 // guard, the error matches [ErrInvalid]; an existing table is never altered.
 //
 // It may be called at every startup, by several processes concurrently. To create the table in a migration, see
-// docs/fencing.md.
+// https://github.com/redquorum/locks/blob/HEAD/docs/fencing.md.
 func (g *SQLGuard) EnsureSchema(ctx context.Context) error {
 	s, err := g.statements()
 	if err != nil {

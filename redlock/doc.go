@@ -33,7 +33,7 @@
 // minority of the masters is down. This assumes, among other things, that the masters are independent, that all clients
 // use the same masters and key prefix, that clock drift and skew are bounded ([WithDriftFactor], [WithFenceIdleTTL]),
 // and that a master that loses data is quarantined ([WithRestartGuard]). The exact invariants and assumptions are in
-// docs/guarantees.md.
+// https://github.com/redquorum/locks/blob/HEAD/docs/guarantees.md.
 //
 // A lease cannot stop running code. A paused process may write after its lease has expired, and only the storage can
 // reject that write, by checking [Lease.Token]. See package [fencing].

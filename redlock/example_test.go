@@ -138,7 +138,8 @@ func ExampleDoValue() {
 	// Prints: 41 <nil>
 }
 
-// One host of a fleet plans the work for all. Every host calls Lead.
+// One host of a fleet plans the work for all. Every host calls Lead. It returns when its function does, even with an
+// error, so retry inside the function, or exit the process.
 func ExampleLead() {
 	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
 	if err != nil {

@@ -59,9 +59,9 @@ const readyPollInterval = 250 * time.Millisecond
 
 // WaitReady blocks until a majority of the masters votes, so that locks are available. It acquires no lock.
 //
-// Call it before [TryDo] or TryAcquire in a process that starts for a job. A quarantine begins only when a client finds
-// that a master has restarted, so such a process would otherwise get [ErrNoQuorum] even hours after the restart; see
-// [WithRestartGuard].
+// Call it before [TryDo] or TryAcquire in a process that starts for a job. A quarantine may begin only when a client
+// finds that a master has restarted, so such a process could otherwise get [ErrNoQuorum] even hours after the restart;
+// see [WithRestartGuard].
 //
 // WaitReady also waits through an outage, so give ctx a deadline; a quarantine lasts at most about twice [WithMaxTTL].
 // If ctx is done first, the error matches the context's error and, if a probe has failed, ErrNoQuorum. If the masters

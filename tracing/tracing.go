@@ -6,7 +6,8 @@
 //	defer detach()
 //
 // Contention does not mark a span as failed. Invalid UTF-8 in lock names, labels and error texts is replaced with
-// U+FFFD. See docs/observability.md for all span, metric and attribute names.
+// U+FFFD. For all span, metric and attribute names, see
+// https://github.com/redquorum/locks/blob/HEAD/docs/observability.md.
 package tracing
 
 import (

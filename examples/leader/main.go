@@ -35,7 +35,7 @@ func run(address string) error {
 
 	planner := client.Mutex("planner", redlock.WithLockLabel(address))
 	go follow(ctx, planner)
-	return redlock.Lead(ctx, planner, plan)
+	return redlock.Lead(ctx, planner, plan) // returns when plan does, even with an error; the process then exits
 }
 
 // follow prints each change of the leader.

@@ -11,7 +11,8 @@
 //
 // [Fake.Client] is a real [redlock.Client] whose in-memory masters run the production Lua scripts, so errors, fencing
 // tokens and wait queues behave as in production. [Fake.Hold] simulates contention, [Fake.Lose] a lost lease, and
-// [Fake.Node] a failing master. See docs/testing.md for a guide.
+// [Fake.Node] a failing master. For a guide, see
+// https://github.com/redquorum/locks/blob/HEAD/docs/testing.md.
 //
 // # Time
 //

@@ -46,22 +46,22 @@ type handOver struct {
 }
 
 // contend prints how each contestant copes with one name that many clients want.
-func (p *plan) contend(ctx context.Context, out io.Writer, n int) (map[string]handOver, error) {
+func (p *plan) contend(ctx context.Context, out io.Writer, n int) error {
 	m, err := startMasters(ctx, n)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = m.stop() }()
 	fmt.Fprintf(out, "Contended: %d clients, one name, held for %v, N=%d, medians of %d repetitions of %v\n\n", rivals, turnTime, n, p.reps, p.duration)
 	fmt.Fprintf(out, "%-18s%22s%22s%22s%13s%8s%17s%15s%9s\n", "",
 		"acquisitions/s", "mean wait ms", "longest wait ms", "hand-offs/s", "gap µs", "gap/uncontended", "commands each", "max/min")
 	rivalries := slices.DeleteFunc(slices.Clone(rivalries), func(c contestant) bool { return c.single && n > 1 })
-	all, runs := map[string]handOver{}, map[string][]handOver{}
+	runs := map[string][]handOver{}
 	for range p.reps {
 		for _, c := range rivalries {
 			h, err := rivalry(ctx, m, c, p.duration)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", c.name, err)
+				return fmt.Errorf("%s: %w", c.name, err)
 			}
 			runs[c.name] = append(runs[c.name], h)
 		}
@@ -72,13 +72,11 @@ func (p *plan) contend(ctx context.Context, out io.Writer, n int) (map[string]ha
 		acquired := spreadOf(runs[c.name], func(h handOver) float64 { return h.acquired })
 		mean := spreadOf(runs[c.name], func(h handOver) float64 { return micros(h.mean) / 1000 })
 		longest := spreadOf(runs[c.name], func(h handOver) float64 { return micros(h.longest) / 1000 })
-		h.acquired, h.longest = acquired.median, time.Duration(longest.median*float64(time.Millisecond))
-		all[c.name] = h
 		fmt.Fprintf(out, "%-18s%22v%22v%22v%13.0f%8.0f%17.1f%15.1f%9.2f\n",
 			c.name, acquired, mean, longest, h.rate, micros(h.gap), h.ratio(), h.commands, h.unfair)
 	}
 	fmt.Fprintln(out)
-	return all, nil
+	return nil
 }
 
 func (h handOver) ratio() float64 { return float64(h.gap) / float64(h.alone) }

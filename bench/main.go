@@ -59,15 +59,14 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if _, err := p.contend(ctx, out, 1); err != nil {
+	if err := p.contend(ctx, out, 1); err != nil {
 		return err
 	}
-	contended, err := p.contend(ctx, out, rivalMasters)
-	if err != nil {
+	if err := p.contend(ctx, out, rivalMasters); err != nil {
 		return err
 	}
 	if p.plot != "" {
-		if err := p.draw(p.pairs(results, contended)); err != nil {
+		if err := p.draw(results.ratios()); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,9 @@ const (
 	originX, originY        = 55.0, 205.0
 )
 
+// tickStep is the distance between the labels of an axis, in locks per second.
+const tickStep = 2000
+
 // drawCurves writes an SVG with one panel for each number of masters. All panels have the same scales.
 func drawCurves(file string, curves []loadCurve) error {
 	var svg strings.Builder
@@ -32,9 +35,11 @@ func drawCurves(file string, curves []loadCurve) error {
 <path d="M0 -%.0[4]fV0H%.0[3]f" fill="none" stroke="#666"/>
 <text y="-185">locks/s served, masters: %[5]d</text><text x="70" y="32">requests/s offered</text>
 `, left, originY, panelWidth, panelHeight, panel[0].masters)
-		for _, share := range []float64{0, 0.25, 0.5, 0.75, 1} {
-			fmt.Fprintf(&svg, `<text x="%.1f" y="16" text-anchor="middle">%.0f</text>`, share*panelWidth, share*right)
-			fmt.Fprintf(&svg, `<text x="-5" y="%.1f" text-anchor="end">%.0f</text>`+"\n", 4-share*panelHeight, share*top)
+		for x := 0.0; x <= right; x += tickStep {
+			fmt.Fprintf(&svg, `<text x="%.1f" y="16" text-anchor="middle">%.0f</text>`+"\n", x/right*panelWidth, x)
+		}
+		for y := 0.0; y <= top; y += tickStep {
+			fmt.Fprintf(&svg, `<text x="-5" y="%.1f" text-anchor="end">%.0f</text>`+"\n", 4-y/top*panelHeight, y)
 		}
 		for i, c := range panel {
 			points := []string{"0,0"}
@@ -45,10 +50,10 @@ func drawCurves(file string, curves []loadCurve) error {
 				strings.Join(points, " "), colors[i])
 		}
 		svg.WriteString("</g>\n")
-		left += 320
+		left += 310
 	}
-	for i, c := range overloaded {
-		fmt.Fprintf(&svg, `<text x="%d" y="260" fill="%s">%s</text>`+"\n", 170+120*i, colors[i], c.name)
+	for i, name := range []string{ours, "redsync, go-redis", "redsync, rueidis"} { // overloaded, as the manual calls them
+		fmt.Fprintf(&svg, `<text x="%d" y="260" fill="%s">%s</text>`+"\n", 150+130*i, colors[i], name)
 	}
 	svg.WriteString("</svg>\n")
 	return os.WriteFile(file, []byte(svg.String()), 0o644) //nolint:gosec // a picture for the manual

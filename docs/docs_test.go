@@ -88,6 +88,9 @@ func collapse(text string) string { return strings.Join(strings.Fields(text), " 
 
 func isProgram(source string) bool { return strings.HasPrefix(collapse(source), "package main ") }
 
+// downloadNotice matches what go prints for a module that is not yet in its cache.
+var downloadNotice = regexp.MustCompile(`(?m)^go: downloading .*\n`)
+
 // goCommand runs a go subcommand on source, with the dependencies of this module.
 func goCommand(t *testing.T, source string, args ...string) ([]byte, error) {
 	t.Helper()
@@ -95,7 +98,8 @@ func goCommand(t *testing.T, source string, args ...string) ([]byte, error) {
 	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return exec.CommandContext(t.Context(), "go", append(args, file)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", append(args, file)...).CombinedOutput()
+	return downloadNotice.ReplaceAll(out, nil), err
 }
 
 // A complete program is built. Any other Go or SQL block must be an excerpt of a Go file in the repository, which

@@ -68,11 +68,14 @@ func (s script) check(t *testing.T, outcomes []outcome) {
 		t.Errorf("%s\nwant exit code %d and output like %q, got %v", s.text, s.code, s.prints, now)
 		return
 	}
-	changed := false
+	changed, excused := false, false
 	for _, before := range slices.Backward(releases) {
 		change := now.changeFrom(before)
 		changed = changed || change != ""
-		if change != "" && (s.announced == "" || !strings.Contains(upgradeNotes(t, before.version), s.announced)) {
+		if before.version == s.until { // also for all earlier releases
+			excused = s.announced != "" && strings.Contains(upgradeNotes(t), s.announced)
+		}
+		if change != "" && !excused {
 			t.Errorf("%s\n%s, which the upgrade notes do not announce.\nBefore: %v\nNow: %v", s.text, change, before, now)
 			return
 		}
@@ -101,17 +104,12 @@ func (o outcome) changeFrom(before outcome) string {
 	return ""
 }
 
-// upgradeNotes returns the sections of docs/upgrading.md that apply to the users of a release, with white space collapsed.
-func upgradeNotes(t *testing.T, release string) string {
+// upgradeNotes returns docs/upgrading.md with white space collapsed.
+func upgradeNotes(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(currentTree, "docs", "upgrading.md"))
 	must(t, err)
-	later, rest, found := strings.Cut(string(page), "\n## From "+release)
-	if !found {
-		return ""
-	}
-	own, _, _ := strings.Cut(rest, "\n## ")
-	return strings.Join(strings.Fields(later+own), " ")
+	return strings.Join(strings.Fields(string(page)), " ")
 }
 
 func TestOutcome_ChangeFrom(t *testing.T) {

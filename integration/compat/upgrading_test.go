@@ -37,7 +37,7 @@ func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 		}
 	}
 	commands := regexp.MustCompile("```sh (redis-cli .*?) ```.*?`(redlock doctor .*?)`").
-		FindStringSubmatch(upgradeNotes(t, release))
+		FindStringSubmatch(upgradeNotes(t))
 	if commands == nil {
 		t.Fatal("docs/upgrading.md has no such procedure")
 	}

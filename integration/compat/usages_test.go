@@ -26,6 +26,7 @@ type script struct {
 	code      int         // the exit code with the current code
 	prints    string      // a pattern for its stdout
 	announced string      // if it differs from a release on purpose: words from the upgrade notes
+	until     string      // the last release from which it may differ
 }
 
 var (
@@ -37,7 +38,6 @@ var (
 	oddSetups = []setup{
 		{1, "", durable},
 		{1, "REDLOCK_MAX_TTL=30s", durable},
-		{1, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s", durable},
 		{3, "", durable},
 		{3, "REDLOCK_MAX_TTL=30s REDLOCK_TTL=20s REDLOCK_KEY_PREFIX=app:locks REDLOCK_LABEL=web-1", durable},
 		{3, "REDLOCK_RESTART_GUARD=off", durable},
@@ -77,6 +77,11 @@ func everyday(doctor script) []script {
 
 var usages = []usage{
 	{"locks", oddSetups, everyday(script{text: `redlock doctor`, prints: "No problems found"})},
+	{"locks", []setup{{1, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s", durable}}, append(
+		everyday(script{text: `REDLOCK_TTL=1s redlock doctor`, prints: "No problems found"}),
+		script{text: `REDLOCK_MAX_TTL= redlock doctor --max-ttl 1s`, prints: "No problems found"},
+		script{text: `redlock doctor`, code: 1, prints: "TTL of 10s exceeds", announced: "a TTL above `REDLOCK_MAX_TTL`", until: "46ca351"},
+	)},
 	{"locks", evenSetups, everyday(script{text: `redlock doctor`, code: 1, prints: "there are 2 masters"})},
 	{"flags", three, []script{
 		{text: `redlock run job -- echo done`, prints: `^done\n$`},
@@ -100,18 +105,18 @@ var usages = []usage{
 		{text: `redlock release --yes daily && redlock run --wait 30s daily -- true`, prints: "The lock is released"},
 		{text: `redlock doctor --wait 30s`, prints: "^All 3 masters vote"},
 		{text: `redlock version && redlock --help && redlock completion bash`, prints: "(?s)^redlock .*Usage:.*complete"},
-		{text: `redlock run --fair true job -- true`, code: 64, announced: "`redlock run --fair true job`"},
+		{text: `redlock run --fair true job -- true`, code: 64, announced: "`redlock run --fair true job`", until: "e186da0"},
 	}},
 	{"advice", three, []script{
-		{text: `redlock run --min-hold 1h weekly -- true`, announced: "prints advice"},
+		{text: `redlock run --min-hold 1h weekly -- true`, announced: "prints advice", until: "c7fa067"},
 		{text: `redlock run -q --ttl 5m job -- true`},
 		{text: `redlock run -q --max-hold 1h 30m env -- true`},
 		{text: `REDLOCK_NODES=$REDLOCK_NODES, redlock run -q job -- true`},
 		{text: `REDLOCK_NODES=$REDLOCK_NODES, redlock status job`},
 		{text: `REDLOCK_RETRY_COUNT=3 redlock run job -- true`},
 		{text: `REDLOCK_RETRY_COUNT=3 redlock doctor`, prints: "No problems found"},
-		{text: `REDLOCK_MAXTTL=1h redlock run -q job -- true`, announced: "misspelled"},
-		{text: `REDLOCK_NO_PREFIX=true redlock run -q job -- true`, announced: "misspelled"},
+		{text: `REDLOCK_MAXTTL=1h redlock run -q job -- true`, announced: "misspelled", until: "a9c0cbc"},
+		{text: `REDLOCK_NO_PREFIX=true redlock run -q job -- true`, announced: "misspelled", until: "a9c0cbc"},
 		{text: `redlock run -q --max-ttl 5m job -- true`},
 		{text: `redlock doctor`, prints: "No problems found"}, // although the clients differ in --max-ttl
 	}},
@@ -122,7 +127,7 @@ var usages = []usage{
 		{text: `export REDLOCK_NODES="$A, $B, $C"; call mutex job do`},
 		{text: `export REDLOCK_NODES="valkey://$A,valkey://$B,valkey://$C"; call mutex job do`},
 		{text: `redlock run --node "redis://$A/5?dial_timeout=5s&client_name=cron" other -- true`},
-		{text: `REDLOCK_NODES="redis://$A,$B,$C/3" redlock run job -- true`, code: 64, announced: "`redis://a:1,b:2/3`"},
+		{text: `REDLOCK_NODES="redis://$A,$B,$C/3" redlock run job -- true`, code: 64, announced: "`redis://a:1,b:2/3`", until: "e186da0"},
 	}},
 	{"users", []setup{{3, "", users}}, []script{
 		{text: asLocker + `call 'mutex fair group semaphore reader writer' job acquire extend release health`},
@@ -154,7 +159,7 @@ var usages = []usage{
 		{text: `redlock run --key-prefix '{app}:locks' job -- true`},
 		{text: `redlock run -q --key-prefix '$Default' job -- true`},
 		{text: `export REDLOCK_KEY_PREFIX='my app/锁'; call mutex job do && redlock run job -- true`},
-		{text: `export REDLOCK_KEY_PREFIX='a # b'; call mutex job do`, code: 1, announced: "`REDLOCK_KEY_PREFIX` with a comment"},
+		{text: `export REDLOCK_KEY_PREFIX='a # b'; call mutex job do`, code: 1, announced: "`REDLOCK_KEY_PREFIX` with a comment", until: "e186da0"},
 	}},
 	{"names", one, []script{
 		withName(`orders:42`),
@@ -173,7 +178,7 @@ var usages = []usage{
 		withName(`30m`),
 		withName(`replica:7001`),
 		{text: `call mutex "$(printf 'a\tb')" do`},
-		{text: `redlock run "$(printf 'job\r')" -- true`, code: 64, announced: "control character"},
+		{text: `redlock run "$(printf 'job\r')" -- true`, code: 64, announced: "control character", until: "e186da0"},
 		{text: `redlock status 'Doe, Jane'`},
 	}},
 }

@@ -53,7 +53,8 @@ func post(t *testing.T, h http.Handler) *http.Response {
 	}
 	t.Cleanup(func() {
 		resp.Body.Close()
-		if <-done; log.Len() > 0 {
+		<-done
+		if log.Len() > 0 {
 			t.Errorf("the server has logged: %s", &log)
 		}
 	})
@@ -178,7 +179,8 @@ func TestMiddleware_KeepsOptionalInterfaces(t *testing.T) {
 	h := loseAfter(t, func(w http.ResponseWriter) { got = interfaces(w) })
 	post(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, outer := range []http.ResponseWriter{httptest.NewRecorder(), struct{ http.ResponseWriter }{httptest.NewRecorder()}, w} {
-			if h.ServeHTTP(outer, r); !slices.Equal(got, interfaces(outer)) {
+			h.ServeHTTP(outer, r)
+			if !slices.Equal(got, interfaces(outer)) {
 				t.Errorf("%T: %v, want %v", outer, got, interfaces(outer))
 			}
 		}

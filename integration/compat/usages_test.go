@@ -78,7 +78,7 @@ func everyday(doctor script) []script {
 var usages = []usage{
 	{"locks", oddSetups, everyday(script{text: `redlock doctor`, prints: "No problems found"})},
 	{"locks", []setup{{1, "REDLOCK_RESTART_GUARD=on REDLOCK_MAX_TTL=1s", durable}}, append(
-		everyday(script{text: `REDLOCK_TTL=1s redlock doctor`, prints: "No problems found"}),
+		everyday(script{text: `REDLOCK_MAX_TTL=10s redlock doctor`, prints: "No problems found"}),
 		script{text: `REDLOCK_MAX_TTL= redlock doctor --max-ttl 1s`, prints: "No problems found"},
 		script{text: `redlock doctor`, code: 1, prints: "TTL of 10s exceeds", announced: "a TTL above `REDLOCK_MAX_TTL`", until: "46ca351"},
 	)},

@@ -131,6 +131,7 @@ func TestLatency_IdleClientServesBurst(t *testing.T) {
 		{300, 2 * ms, 2 * ms, 30 * ms},
 		{300, 70 * ms, 70 * ms, 100 * ms},
 		{20, ms, 200 * ms, time.Second},
+		{200, ms, 100 * ms, 601 * ms}, // the example in docs/operations.md
 	} {
 		runFleet(t, 1, 1, func(t *testing.T, fl *fleet) {
 			do := withDeadline(tt.deadline, overloadLocks["mutex"])

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
@@ -91,5 +93,27 @@ func TestCluster_DeadShardFailsOnlyItsNames(t *testing.T) {
 	dead.Wait()
 	if _, err := c.Health(ctx); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("Health = %v, want the outage", err)
+	}
+}
+
+func TestCluster_AppliesURLToShards(t *testing.T) {
+	s, addr, cert, key := redistest.StartTLS(t, "--cluster-enabled", "yes", "--tls-cluster", "yes", "--cluster-announce-ip", "127.0.0.1")
+	s.ACL(t, "locker on >secret ~* +@all")
+	locktest.WantErr(t, s.DB.ClusterAddSlotsRange(t.Context(), 0, 16383).Err(), nil)
+	redistest.Eventually(t, "the cluster is up", func() bool {
+		return strings.Contains(s.DB.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+	})
+	t.Setenv("REDLOCK_NODES", "rediss+cluster://locker:secret@"+addr+"?client_name=billing")
+	t.Setenv("REDLOCK_TLS_CA", cert)
+	t.Setenv("REDLOCK_TLS_CERT", cert)
+	t.Setenv("REDLOCK_TLS_KEY", key)
+	c, err := redlock.OpenEnv(redlock.WithTTL(time.Hour), redlock.WithNodeTimeout(time.Minute))
+	locktest.WantErr(t, err, nil)
+	defer c.Close()
+	locktest.WantTry(t, c.Mutex("x"), nil)
+
+	conns := s.DB.ClientList(t.Context()).Val()
+	if !regexp.MustCompile(`name=billing .*cmd=eval.* user=locker`).MatchString(conns) || strings.Count(conns, "billing") < 2 {
+		t.Errorf("want the URL's settings on a connection for locks, and another for the slot map:\n%s", conns)
 	}
 }

@@ -51,6 +51,24 @@ func TestACL_SufficesAfterRestart(t *testing.T) {
 	d.run(t, "redlock list")
 }
 
+// The permissions cover the dedicated connections, and those that follow a redirect.
+func TestACL_SufficesForCluster(t *testing.T) {
+	t.Parallel()
+	permissions := section(t, "ACL permissions")
+	rule := permissions.find(t, `(?m)^ACL SETUSER (.*)`)[0] + " " + permissions.find(t, "cluster client needs `(.*?)`")[0]
+	shards, _ := redistest.StartCluster(t, 2)
+	for _, s := range shards {
+		s.ACL(t, rule)
+	}
+	url := "redis+cluster://locker:PASSWORD@" + shards[0].Addr
+	d := deployment{urls: []string{url}}
+	client := d.open(t)
+	useEveryPrimitive(t, client)
+	lease := acquire(t, client.Mutex("{b}", redlock.WithTTL(time.Hour))) // on the first shard
+	redistest.MoveSlot(t, "b", shards[0], shards[1])
+	must(t, lease.Release(t.Context()))
+}
+
 // startWithFiles starts a server with a configuration file, and optionally an ACL file.
 func startWithFiles(t *testing.T, aclFile bool) *redistest.Server {
 	t.Helper()
@@ -73,7 +91,7 @@ func useEveryPrimitive(t *testing.T, client *redlock.Client) {
 	for _, lock := range []redlock.Locker{
 		client.Mutex("mutex"),
 		client.Mutex("{orders}:7", redlock.WithFair(true)),
-		client.Group([]string{"a", "b"}),
+		client.Group([]string{"{group}a", "{group}b"}),
 		client.Semaphore("semaphore", 1),
 		client.RWMutex("rw").Writer(),
 	} {

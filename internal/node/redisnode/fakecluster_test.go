@@ -2,7 +2,6 @@ package redisnode
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -123,7 +122,7 @@ func (f *fakeCluster) dial(_ context.Context, _, shard string) (net.Conn, error)
 	}
 	f.conns[shard]++
 	near, far := net.Pipe()
-	_ = far.SetDeadline(time.Now().Add(time.Hour / 2)) // go-redis may leave a failed login open
+	time.AfterFunc(time.Hour/2, func() { _ = far.Close() }) // go-redis may leave a failed login open
 	commands := make(chan []string, maxInflight)
 	go func() {
 		defer f.update(func() { f.conns[shard]-- })
@@ -159,7 +158,7 @@ func (f *fakeCluster) execute(shard string, words []string) string {
 	case !strings.HasPrefix(name, "eval"):
 		return "-ERR unknown command"
 	}
-	kind := kindOf(words[1])
+	kind := kindOf(words)
 	delay, reply := f.react(shard, kind)
 	f.mu.Unlock()
 	time.Sleep(delay)
@@ -170,13 +169,11 @@ func (f *fakeCluster) execute(shard string, words []string) string {
 	return reply
 }
 
-// kindOf returns Acquire or Release for the source or the hash of their scripts, and otherwise 0.
-func kindOf(text string) node.Kind {
+// kindOf returns Acquire or Release for a command that has their length, and otherwise 0.
+func kindOf(words []string) node.Kind {
 	for _, kind := range []node.Kind{node.Acquire, node.Release} {
-		for _, withSource := range []bool{true, false} {
-			if fmt.Sprintf("%s", new(script.Command).Set(withSource, op(kind, "x", "a")).Words()[1]) == text {
-				return kind
-			}
+		if len(new(script.Command).Set(true, op(kind, "x", "a")).Words()) == len(words) {
+			return kind
 		}
 	}
 	return 0

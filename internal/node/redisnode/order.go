@@ -9,7 +9,11 @@ import (
 
 // holderOrder keeps a release from overtaking an acquire or repair of its holder, which would leak the lock (I5). One
 // queue preserves their order, but the slot map or a redirect could otherwise put them in different ones.
-type holderOrder map[string]*setters // by holder
+type holderOrder map[claimKey]*setters
+
+type claimKey struct{ lock, holder string }
+
+func claimOf(c *node.Call) claimKey { return claimKey{slotKey(c.Op), c.Op.Holder} }
 
 // setters are the calls of one holder that may set its lock. Those that are pending are all in one queue.
 type setters struct {
@@ -28,12 +32,12 @@ func (s *setters) arePending(except *node.Call) bool {
 
 // queueFor returns the queue that c must be put in. That is bySlot, unless c has to follow pending calls.
 func (o holderOrder) queueFor(c *node.Call, bySlot *sendQueue) *sendQueue {
-	s := o[c.Op.Holder]
+	s := o[claimOf(c)]
 	switch {
 	case setsLock(c):
 		if !s.arePending(c) {
 			s = &setters{queue: bySlot}
-			o[c.Op.Holder] = s
+			o[claimOf(c)] = s
 		}
 		s.calls = append(s.calls, c)
 		return s.queue
@@ -54,7 +58,7 @@ func (o holderOrder) tryMove(c *node.Call, to *sendQueue) bool {
 	if !setsLock(c) {
 		return true
 	}
-	s := o[c.Op.Holder]
+	s := o[claimOf(c)]
 	if s.released || s.arePending(c) {
 		return false
 	}
@@ -64,5 +68,5 @@ func (o holderOrder) tryMove(c *node.Call, to *sendQueue) bool {
 
 // forgetAnswered removes the holders that have no pending calls.
 func (o holderOrder) forgetAnswered() {
-	maps.DeleteFunc(o, func(_ string, s *setters) bool { return !s.arePending(nil) })
+	maps.DeleteFunc(o, func(_ claimKey, s *setters) bool { return !s.arePending(nil) })
 }

@@ -58,7 +58,7 @@ func (r *router) routeAll(calls []*node.Call) {
 	defer finish()
 	var lookupErr error
 	for _, c := range calls {
-		server, err := r.serverOf(ctx, c.Op)
+		server, err := r.cluster.MasterForKey(ctx, slotKey(c.Op))
 		if err == nil {
 			r.node.hasSlotMap.Store(true)
 			r.route(c, server)
@@ -74,12 +74,12 @@ func (r *router) routeAll(calls []*node.Call) {
 	}
 }
 
-// serverOf returns the server that the slot map names for op. It does I/O only until there is a map.
-func (r *router) serverOf(ctx context.Context, op *node.Op) (*redis.Client, error) {
+// slotKey returns the key whose hash slot op runs in.
+func slotKey(op *node.Op) string {
 	if len(op.Keys) == 0 { // a node-level operation
-		return r.cluster.MasterForKey(ctx, op.Guard.Record)
+		return op.Guard.Record
 	}
-	return r.cluster.MasterForKey(ctx, op.Keys[0].Lock)
+	return op.Keys[0].Lock
 }
 
 func (r *router) route(c *node.Call, server *redis.Client) {
@@ -127,7 +127,7 @@ func (r *router) removeIfIdle(s *shard) (left time.Duration) {
 // reroute routes the unsent calls in q anew if the slot map no longer names server for them.
 func (r *router) reroute(q *sendQueue, server *redis.Client) {
 	hasMoved := func(c *node.Call) bool {
-		owner, err := r.serverOf(q.ctx, c.Op)
+		owner, err := r.cluster.MasterForKey(q.ctx, slotKey(c.Op)) // no I/O, as there is a map
 		return err == nil && owner != server
 	}
 	for _, c := range q.dequeueFunc(hasMoved) {

@@ -24,7 +24,7 @@ type clusterOpener func(c *redis.ClusterClient, opts ...redlock.ClientOption) (*
 
 // openLikeURL stands in for Open, which takes no Dialer.
 func openLikeURL(c *redis.ClusterClient, opts ...redlock.ClientOption) (*redlock.Client, error) {
-	n := new(redisnode.ServerRegistry).OpenCluster("cluster", c, defaultTimeout)
+	n := new(redisnode.ServerRegistry).OpenCluster("cluster", c.Options(), defaultTimeout)
 	return bridge.Redlock.New([]node.Node{n}, drift.Plain{}, opts...)
 }
 
@@ -78,5 +78,20 @@ func TestCluster_DoTakesTwoRoundTrips(t *testing.T) {
 			locktest.WantElapsed(t, 2*roundTrip, func() { locktest.WantErr(t, redlock.Do(ctx, c.Mutex(name), work), nil) })
 			return nil
 		})
+	})
+}
+
+func TestCluster_FirstTryOutlastsSlowMap(t *testing.T) {
+	const roundTrip = 300 * time.Millisecond
+	open := func(c *redis.ClusterClient, opts ...redlock.ClientOption) (*redlock.Client, error) {
+		load := c.Options().ClusterSlots
+		c.Options().ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
+			time.Sleep(4 * roundTrip) // with a login
+			return load(ctx)
+		}
+		return openLikeURL(c, opts...)
+	}
+	runClusterFleet(t, &redistest.MeteredServer{RoundTrip: roundTrip}, 1, open, func(t *testing.T, fl *fleet) {
+		locktest.WantTry(t, fl.clients[0].Mutex("first"), nil)
 	})
 }

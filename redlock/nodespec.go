@@ -59,10 +59,7 @@ func (s nodeSpec) open(i int, servers *redisnode.ServerRegistry, timeout time.Du
 		n.Own(client)
 		return n
 	case s.Cluster != nil:
-		client, _ := s.NewClient(timeout).(*redis.ClusterClient)
-		n := servers.OpenCluster(name, client, timeout)
-		n.Own(client)
-		return n
+		return servers.OpenCluster(name, s.ClusterOptions(timeout), timeout)
 	case s.isWrapped():
 		return servers.Wrap(name, s.client, timeout)
 	case s.usesSentinel():

@@ -5,13 +5,7 @@
 // and package memnode in memory. All code above this package is the same for both.
 package node
 
-import (
-	"context"
-	"time"
-)
-
-// MaxIdle is the idle time after which a connection is replaced, since a firewall may have dropped it silently.
-const MaxIdle = 30 * time.Second
+import "context"
 
 // Node is one independent Redis master, or something that behaves like one.
 //

@@ -15,6 +15,7 @@ import (
 	redigo "github.com/gomodule/redigo/redis"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/script"
 )
@@ -41,22 +42,26 @@ type fakeCluster struct {
 	owner          string // of all slots, according to the map
 	refusing, hung string // a shard, or ""
 	react          func(shard string, kind node.Kind) (delay time.Duration, reply string)
+	dialDelay      time.Duration
 	ran            []node.Kind
 	loads          int            // of the map
 	conns          map[string]int // that are open, by shard
 }
 
-// A transport returns a node for a cluster client.
-type transport func(*redis.ClusterClient) *Node
+// A transport returns a node for a cluster.
+type transport func(*redis.ClusterOptions) *Node
 
-func dedicated(c *redis.ClusterClient) *Node {
-	return new(ServerRegistry).OpenCluster("cluster", c, fakeTimeout)
+func dedicated(opt *redis.ClusterOptions) *Node {
+	return new(ServerRegistry).OpenCluster("cluster", opt, fakeTimeout)
 }
 
-var transports = map[string]transport{
-	"dedicated": dedicated,
-	"wrapped":   func(c *redis.ClusterClient) *Node { return wrap("cluster", c, fakeTimeout) },
+func wrapped(opt *redis.ClusterOptions) *Node {
+	n := wrap("cluster", redis.NewClusterClient(opt), fakeTimeout)
+	n.Own(n.client)
+	return n
 }
+
+var transports = map[string]transport{"dedicated": dedicated, "wrapped": wrapped}
 
 // runFakeCluster runs a subtest with a node that is connected to the old shard.
 func runFakeCluster(t *testing.T, name string, open transport, test func(t *testing.T, f *fakeCluster)) {
@@ -66,11 +71,9 @@ func runFakeCluster(t *testing.T, name string, open transport, test func(t *test
 			t.Cleanup(func() { time.Sleep(time.Hour) }) // for the goroutines of go-redis
 			f := &fakeCluster{owner: oldShard, conns: map[string]int{}}
 			f.react = func(string, node.Kind) (time.Duration, string) { return 0, replyGranted }
-			client := redis.NewClusterClient(&redis.ClusterOptions{
+			f.servedNode = serve(t, open(&redis.ClusterOptions{
 				Dialer: f.dial, ClusterSlots: f.loadSlots, ClusterStateReloadInterval: time.Hour, ReadTimeout: fakeTimeout, Protocol: 2,
-			})
-			t.Cleanup(func() { _ = client.Close() })
-			f.servedNode = serve(t, open(client))
+			}))
 			if err := verify(f); err != nil {
 				t.Fatal(err)
 			}
@@ -114,7 +117,11 @@ func (f *fakeCluster) loadSlots(context.Context) ([]redis.ClusterSlot, error) {
 	return []redis.ClusterSlot{{End: hashSlots - 1, Nodes: []redis.ClusterNode{{Addr: f.owner}}}}, nil
 }
 
-func (f *fakeCluster) dial(_ context.Context, _, shard string) (net.Conn, error) {
+func (f *fakeCluster) dial(ctx context.Context, _, shard string) (net.Conn, error) {
+	var delay time.Duration
+	if f.update(func() { delay = f.dialDelay }); !await.Sleep(delay, ctx.Done(), nil) {
+		return nil, ctx.Err()
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if shard == f.refusing {

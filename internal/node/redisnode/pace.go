@@ -28,7 +28,14 @@ func (q *sendQueue) preparePipeline() int {
 	if q.pipelineLimit == 0 {
 		return maxInflight
 	}
-	extensions := q.dequeueFunc(func(c *node.Call) bool { return c.Op.Kind == node.Extend })
+	room := maxInflight - q.pipelineLimit // or many extensions would starve the other calls
+	extensions := q.dequeueFunc(func(c *node.Call) bool {
+		if c.Op.Kind != node.Extend {
+			return false
+		}
+		room--
+		return room >= 0
+	})
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.calls = slices.Insert(q.calls, 0, extensions...)

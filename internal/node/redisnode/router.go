@@ -22,9 +22,10 @@ type router struct {
 	newShard shardFunc
 	workers  sync.WaitGroup
 
-	mu     sync.Mutex
-	shards map[*redis.Client]*shard // by server
-	order  holderOrder
+	mu         sync.Mutex
+	shards     map[*redis.Client]*shard // by server
+	order      holderOrder
+	isSweepDue bool
 }
 
 func newRouter(n *Node, cluster clusterClient, newShard shardFunc) *router {
@@ -57,10 +58,14 @@ func (r *router) routeAll(calls []*node.Call) {
 	ctx, finish := q.withLoginTimeout(q.ctx) // loading the slot map requires a login
 	defer finish()
 	var lookupErr error
+	began := time.Now()
 	for _, c := range calls {
 		server, err := r.cluster.MasterForKey(ctx, slotKey(c.Op))
 		if err == nil {
 			r.node.hasSlotMap.Store(true)
+			if time.Since(began) > q.timeout { // the first map may have left its round too little time for the login
+				c.MarkReused()
+			}
 			r.route(c, server)
 			continue
 		}
@@ -87,9 +92,12 @@ func (r *router) route(c *node.Call, server *redis.Client) {
 	defer r.mu.Unlock()
 	s := r.shards[server]
 	if s == nil {
-		s = r.startShard(server)
+		ctx, stop := context.WithCancel(r.node.queue.ctx)
+		s = &shard{queue: r.newShard(ctx, r, server), stop: stop}
+		r.shards[server] = s
 	}
-	s.lastCall = time.Now()
+	s.lastKey, s.lastCall = slotKey(c.Op), time.Now()
+	r.scheduleSweep()
 	if c.Op.Kind == node.Probe {
 		r.workers.Go(func() { probeCluster(r.cluster, s.queue, c) })
 	} else {
@@ -97,39 +105,45 @@ func (r *router) route(c *node.Call, server *redis.Client) {
 	}
 }
 
-// startShard adds the shard of server until it is idle. The caller holds mu.
-//
-// A connection that has been idle for so long would be replaced anyway, and its server may have left the cluster.
-func (r *router) startShard(server *redis.Client) *shard {
-	ctx, stop := context.WithCancel(r.node.queue.ctx)
-	s := &shard{server: server, queue: r.newShard(ctx, r, server)}
-	r.shards[server] = s
+// scheduleSweep makes sure that a sweep follows. The caller holds mu.
+func (r *router) scheduleSweep() {
+	if r.isSweepDue {
+		return
+	}
+	r.isSweepDue = true
+	idle := patience.MaxTimeouts * r.node.queue.timeout // no round is waiting by then
 	r.workers.Go(func() {
-		defer stop()
-		for left := r.removeIfIdle(s); left > 0 && await.Sleep(left, ctx.Done(), nil); {
-			left = r.removeIfIdle(s)
+		if await.Sleep(idle, r.node.queue.ctx.Done(), nil) {
+			r.sweep(idle)
 		}
 	})
-	return s
 }
 
-// removeIfIdle returns how much longer s may be idle, and removes it if that time is up.
-func (r *router) removeIfIdle(s *shard) (left time.Duration) {
+// sweep stops the shards that have lost the slot of their last call and have been idle since, as their servers may have
+// left the cluster. If a server still has other slots, its next call starts a new shard.
+func (r *router) sweep(idle time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	limit := max(s.queue.maxIdle, patience.MaxTimeouts*s.queue.timeout) // no round is waiting by then
-	if left = limit - time.Since(s.lastCall); left <= 0 {
-		delete(r.shards, s.server)
+	r.isSweepDue = false
+	for server, s := range r.shards {
+		if time.Since(s.lastCall) < idle {
+			r.scheduleSweep()
+		} else if r.hasMoved(s.lastKey, server) {
+			s.stop()
+			delete(r.shards, server)
+		}
 	}
-	return left
+}
+
+// hasMoved reports whether the slot map names another server for key. It does no I/O, as there is a map.
+func (r *router) hasMoved(key string, server *redis.Client) bool {
+	owner, err := r.cluster.MasterForKey(r.node.queue.ctx, key)
+	return err == nil && owner != server
 }
 
 // reroute routes the unsent calls in q anew if the slot map no longer names server for them.
 func (r *router) reroute(q *sendQueue, server *redis.Client) {
-	hasMoved := func(c *node.Call) bool {
-		owner, err := r.cluster.MasterForKey(q.ctx, slotKey(c.Op)) // no I/O, as there is a map
-		return err == nil && owner != server
-	}
+	hasMoved := func(c *node.Call) bool { return r.hasMoved(slotKey(c.Op), server) }
 	for _, c := range q.dequeueFunc(hasMoved) {
 		r.node.Put(c)
 	}

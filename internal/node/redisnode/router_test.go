@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
@@ -101,6 +99,26 @@ func TestRouter_ReleaseNeverOvertakesRedirectedAcquire(t *testing.T) {
 	})
 }
 
+func TestRouter_DequeueFollowsRedirectedAcquire(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		acquire, dequeue := call(nil, node.Acquire, "x", "a"), op(node.Dequeue, "x", "")
+		dequeue.Ticket = &node.Ticket{Waiter: "w", Channel: channel}
+		acquire.Op.Ticket = dequeue.Ticket
+		f.setReaction(func(shard string, _ node.Kind) (time.Duration, string) {
+			if shard == oldShard {
+				return 0, replyMoved
+			}
+			return 10 * moment, replyGranted
+		})
+		f.Put(acquire)
+		time.Sleep(5 * moment)
+		f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, replyGranted })
+		if nodetest.Ask(f, dequeue); acquire.Delivery() != node.Replied {
+			t.Error("the dequeue has overtaken the acquire")
+		}
+	})
+}
+
 func TestRouter_UnsentCallsFollowNewMap(t *testing.T) {
 	for name, open := range transports {
 		for fault, fail := range map[string]func(*fakeCluster){
@@ -123,12 +141,10 @@ func TestRouter_UnsentCallsFollowNewMap(t *testing.T) {
 func TestRouter_ClosesConnectionToFormerShard(t *testing.T) {
 	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
 		f.learnOfMove()
-		for range 100 {
-			if err := verify(f); err != nil {
-				t.Error(err)
-			}
-			time.Sleep(time.Second)
+		if err := verify(f); err != nil {
+			t.Error(err)
 		}
+		time.Sleep(20 * fakeTimeout)
 		f.update(func() {
 			if f.conns[oldShard] != 0 || f.conns[newShard] == 0 {
 				t.Errorf("open connections: %v", f.conns)
@@ -153,27 +169,4 @@ func TestRouter_BoundsReloadsDuringMigration(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestOpenCluster_KeepsReadTimeout(t *testing.T) {
-	patient := func(c *redis.ClusterClient) *Node { return new(ServerRegistry).OpenCluster("cluster", c, time.Minute) }
-	runFakeCluster(t, "dedicated", patient, func(t *testing.T, f *fakeCluster) {
-		f.update(func() { f.hung = oldShard })
-		for _, what := range []string{"a reply", "a login"} {
-			if began := time.Now(); verify(f) == nil || time.Since(began) > 2*fakeTimeout {
-				t.Errorf("%s was awaited for %v", what, time.Since(began))
-			}
-		}
-	})
-}
-
-func TestOpenCluster_KeepsDialRetries(t *testing.T) {
-	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
-		f.update(func() { f.refusing = newShard })
-		f.learnOfMove()
-		time.AfterFunc(250*time.Millisecond, func() { f.update(func() { f.refusing = "" }) })
-		if err := verify(f); err != nil {
-			t.Error(err)
-		}
-	})
 }

@@ -1,0 +1,130 @@
+package redisnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/await"
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/patience"
+)
+
+// The defaults of go-redis for DialerRetries and DialerRetryTimeout.
+const (
+	defaultDials     = 5
+	defaultDialPause = 100 * time.Millisecond
+)
+
+// OpenCluster returns a node with a dedicated connection to each shard in use. A private go-redis client keeps the slot
+// map, and carries redirected calls, scans and subscriptions. OpenCluster performs no I/O.
+func (r *ServerRegistry) OpenCluster(name string, opt *redis.ClusterOptions, timeout time.Duration) *Node {
+	config, private := &clusterConfig{opt: *opt, timeout: timeout}, *opt
+	private.DialerRetries = 1                                      // see poolHook
+	private.ConnMaxIdleTime = cmp.Or(opt.ConnMaxIdleTime, maxIdle) // no locks keep its connections in use
+	client := redis.NewClusterClient(&private)
+	client.OnNewNode(func(server *redis.Client) { server.AddHook(poolHook{config, server, patience.New(timeout)}) })
+	n := r.Wrap(name, client, timeout)
+	n.Own(client)
+	n.run = newRouter(n, client, config.openShard).run
+	return n
+}
+
+// clusterConfig holds the arguments of OpenCluster, without the defaults that go-redis fills in.
+type clusterConfig struct {
+	opt     redis.ClusterOptions
+	timeout time.Duration
+}
+
+func (c *clusterConfig) optionsOf(server *redis.Client) *redis.Options {
+	opt := *server.Options()
+	opt.Dialer = c.opt.Dialer
+	return &opt
+}
+
+// orNodeTimeout returns the node timeout unless d is set.
+func (c *clusterConfig) orNodeTimeout(d time.Duration) time.Duration {
+	return cmp.Or(max(0, d), c.timeout)
+}
+
+// openShard is the shardFunc for a dedicated connection. The calls that the server redirects go through the cluster
+// client, which follows MOVED and ASK.
+func (c *clusterConfig) openShard(ctx context.Context, r *router, server *redis.Client) *sendQueue {
+	cluster, opt, timeout := r.node, c.optionsOf(server), c.timeout
+	redirected := newSendQueue(ctx, timeout, func(ctx context.Context) (conn, error) {
+		return cluster.newClientConn(ctx, 4*timeout), nil // go-redis may have to log in to both servers
+	})
+	n := cluster.registry.open(cluster.name, opt, timeout, c.orNodeTimeout(c.opt.DialTimeout), c.orNodeTimeout(opt.ReadTimeout))
+	n.cluster = cluster
+	n.slotMode.Store(int32(AllSlots))
+	n.queue.login = r.withRerouting(n.queue, server, withDialRetries(server, n.login))
+	n.queue.redirect = func(call *node.Call, reply error) {
+		if strings.HasSuffix(reply.Error(), " "+opt.Addr) { // the host name has moved to another server
+			n.queue.mustLogIn.Store(true)
+		}
+		r.redirect(call, reply, redirected)
+	}
+	r.workers.Go(redirected.run)
+	r.workers.Go(func() { _ = n.Serve(ctx) })
+	return n.queue
+}
+
+// withDialRetries repeats a login whose dial was refused, if go-redis reaches server within the configured retries. In
+// a long outage, go-redis fails at once instead.
+func withDialRetries(server *redis.Client, login loginFunc) loginFunc {
+	return func(ctx context.Context) (conn, error) {
+		c, err := login(ctx)
+		if !isRefusedDial(err) {
+			return c, err
+		}
+		if _, pingErr := ping(ctx, server); pingErr != nil {
+			return nil, err
+		}
+		return login(ctx)
+	}
+}
+
+func isRefusedDial(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial" && !op.Timeout()
+}
+
+// poolHook gives the connections that go-redis opens to one server the timeouts of a dedicated one. On its own, go-redis
+// dials a vanished host for 25 s before it asks another for the slot map, which would outlast every lease.
+type poolHook struct {
+	config   *clusterConfig
+	server   *redis.Client
+	patience *patience.Server
+}
+
+// DialHook implements [redis.Hook].
+func (h poolHook) DialHook(redis.DialHook) redis.DialHook { return h.dial }
+
+// dial repeats a dial that is refused, but not one that times out.
+func (h poolHook) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	opt := &h.config.opt
+	d := newDialer(h.config.optionsOf(h.server), h.config.orNodeTimeout(opt.DialTimeout))
+	for left := cmp.Or(max(0, opt.DialerRetries), defaultDials) - 1; ; left-- {
+		conn, err := d.open(ctx)
+		if err == nil {
+			return h.patience.Wrap(conn), nil
+		}
+		mayRetry := left > 0 && isRefusedDial(err)
+		if !mayRetry || !await.Sleep(cmp.Or(opt.DialerRetryTimeout, defaultDialPause), ctx.Done(), nil) {
+			return nil, err
+		}
+	}
+}
+
+// ProcessHook implements [redis.Hook].
+func (poolHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+// ProcessPipelineHook implements [redis.Hook].
+func (poolHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}

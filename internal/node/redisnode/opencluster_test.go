@@ -1,0 +1,90 @@
+package redisnode
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+)
+
+func TestOpenCluster_KeepsReadTimeout(t *testing.T) {
+	patient := func(opt *redis.ClusterOptions) *Node {
+		return new(ServerRegistry).OpenCluster("cluster", opt, time.Minute)
+	}
+	runFakeCluster(t, "dedicated", patient, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.hung = oldShard })
+		for _, what := range []string{"a reply", "a login"} {
+			if began := time.Now(); verify(f) == nil || time.Since(began) > 2*fakeTimeout {
+				t.Errorf("%s was awaited for %v", what, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestOpenCluster_KeepsDialRetries(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.refusing = newShard })
+		f.learnOfMove()
+		time.AfterFunc(250*time.Millisecond, func() { f.update(func() { f.refusing = "" }) })
+		if err := verify(f); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestOpenCluster_KeepsDialTimeout(t *testing.T) {
+	for dialTimeout, connects := range map[time.Duration]bool{0: false, 3 * fakeTimeout: true} {
+		open := func(opt *redis.ClusterOptions) *Node {
+			opt.DialTimeout = dialTimeout
+			return dedicated(opt)
+		}
+		runFakeCluster(t, dialTimeout.String(), open, func(t *testing.T, f *fakeCluster) {
+			f.update(func() { f.dialDelay = 2 * fakeTimeout })
+			f.learnOfMove()
+			if err := verify(f); (err == nil) != connects {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+// go-redis asks the next server for the slot map only when this one has failed.
+func TestOpenCluster_GivesUpOnVanishedHost(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.dialDelay = time.Minute })
+		f.learnOfMove()
+		server, _ := f.ShardOf("x").(*redis.Client)
+		if began := time.Now(); server.ClusterSlots(t.Context()).Err() == nil || time.Since(began) > 2*fakeTimeout {
+			t.Errorf("it took %v", time.Since(began))
+		}
+	})
+}
+
+// Health and List use the connections of go-redis.
+func TestOpenCluster_WaitsLongerForSlowShard(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		server, _ := f.ShardOf("x").(*redis.Client)
+		for _, delay := range []time.Duration{fakeTimeout - moment, 3 * fakeTimeout} {
+			f.setReaction(func(string, node.Kind) (time.Duration, string) { return delay, replyGranted })
+			if err := server.Eval(t.Context(), "return 1", nil).Err(); err != nil {
+				t.Errorf("a reply after %v: %v", delay, err)
+			}
+		}
+	})
+}
+
+func TestOpenCluster_RedialsAddressThatHasMoved(t *testing.T) {
+	for target, redials := range map[string]bool{oldShard: true, newShard: false} {
+		runFakeCluster(t, target, dedicated, func(t *testing.T, f *fakeCluster) {
+			f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, "-MOVED 1 " + target })
+			_ = verify(f)
+			f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, replyGranted })
+			f.update(func() { f.dialDelay = moment })
+			if began := time.Now(); verify(f) != nil || (time.Since(began) == moment) != redials {
+				t.Errorf("the next call took %v", time.Since(began))
+			}
+		})
+	}
+}

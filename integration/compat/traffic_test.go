@@ -3,6 +3,7 @@
 package compat_test
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -19,8 +20,9 @@ const (
 	defaultRows = 1000
 	// A row is far worse if its share of failed calls has risen by more than so many percentage points.
 	farWorsePoints = 10
-	// The library's jitter cannot be seeded from outside, so one in so many rows may be far worse by chance.
-	rowsPerChance = 100
+	// The library's jitter cannot be seeded from outside, and makes about one row in 100 far worse. A row counts only if
+	// it is so in rowPlays plays, and one in rowsPerChance may be so by chance.
+	rowPlays, rowsPerChance = 3, 200
 )
 
 // rowResult is what the callers of one row of outages/traffic_test.go have seen.
@@ -37,29 +39,48 @@ func TestTraffic(t *testing.T) {
 	if *beforeFlag == "" {
 		t.Skip("run make traffic")
 	}
-	rows := *rowsFlag
-	if rows == "" {
-		first := rand.IntN(1e9)
-		rows = fmt.Sprint(first, "-", first+defaultRows-1)
+	rows := selectRows(t)
+	limit := len(rows) / rowsPerChance
+	for play := 1; play <= rowPlays && len(rows) > 0; play++ {
+		rows = farWorseRows(t, rows)
+		t.Logf("play %d: %d rows are far worse", play, len(rows))
 	}
-	awaitBefore := startOutages[[]rowResult](t, *beforeFlag, "500ms", "-test.run=TestRows", "-rows", rows)
-	awaitAfter := startOutages[[]rowResult](t, *afterFlag, "500ms", "-test.run=TestRows", "-rows", rows)
-	before, after := awaitBefore(), awaitAfter()
-	worse, better := 0, 0
-	for i, r := range after {
+	if len(rows) > limit {
+		t.Errorf("more than %d rows are far worse in every play: %v", limit, rows)
+	}
+}
+
+func selectRows(t *testing.T) (rows []uint64) {
+	t.Helper()
+	first := rand.Uint64N(1e9)
+	last := first + defaultRows - 1
+	if _, err := fmt.Sscanf(*rowsFlag, "%d-%d", &first, &last); *rowsFlag != "" && err != nil || first > last {
+		t.Fatalf("ROWS=%s is no range such as 1-100", *rowsFlag)
+	}
+	t.Logf("playing ROWS=%d-%d", first, last)
+	for number := first; number <= last; number++ {
+		rows = append(rows, number)
+	}
+	return rows
+}
+
+// farWorseRows plays rows once with both versions. A lost lease fails the test at once.
+func farWorseRows(t *testing.T, rows []uint64) (worse []uint64) {
+	t.Helper()
+	list, err := json.Marshal(rows)
+	must(t, err)
+	awaitBefore := startOutages[[]rowResult](t, *beforeFlag, "500ms", "-test.run=TestRows", "-rows", string(list))
+	awaitAfter := startOutages[[]rowResult](t, *afterFlag, "500ms", "-test.run=TestRows", "-rows", string(list))
+	before := awaitBefore()
+	for i, r := range awaitAfter() {
 		replay := fmt.Sprintf("%s\nto replay it: make traffic ROWS=%d-%[2]d", r.Row, r.Number)
-		switch rise := r.Failed - before[i].Failed; {
-		case r.LostLease && !before[i].LostLease:
+		if r.LostLease && !before[i].LostLease {
 			t.Errorf("a lease is lost in %s", replay)
-		case rise > farWorsePoints:
-			worse++
+		}
+		if r.Failed > before[i].Failed+farWorsePoints {
+			worse = append(worse, r.Number)
 			t.Logf("%.0f%% of the calls fail instead of %.0f%% in %s", r.Failed, before[i].Failed, replay)
-		case rise < -farWorsePoints:
-			better++
 		}
 	}
-	t.Logf("of the rows %s, %d are far worse and %d far better", rows, worse, better)
-	if limit := len(after) / rowsPerChance; worse > limit {
-		t.Errorf("more than %d rows are far worse", limit)
-	}
+	return worse
 }

@@ -4,6 +4,7 @@ package outages
 
 import (
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -18,7 +19,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-var rowsFlag = flag.String("rows", "", "the numbers of the first and the last row to play, as in 1-100")
+var rowsFlag = flag.String("rows", "", "the numbers of the rows to play, as a JSON array")
 
 const ms = time.Millisecond
 
@@ -93,11 +94,11 @@ func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 
 // TestRows prints the results of the rows as JSON.
 func TestRows(t *testing.T) {
-	var number, last uint64
-	must(fmt.Sscanf(*rowsFlag, "%d-%d", &number, &last))
+	var numbers []uint64
+	must(0, json.Unmarshal([]byte(*rowsFlag), &numbers))
 	inVirtualTime(t, func(t *testing.T) {
 		var results []rowResult
-		for ; number <= last; number++ {
+		for _, number := range numbers {
 			results = append(results, playRow(t, number))
 		}
 		exitWith(results)

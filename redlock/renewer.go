@@ -9,8 +9,8 @@ import (
 	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/patience"
 	"github.com/redquorum/locks/internal/quorum"
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
 const (
@@ -101,8 +101,8 @@ func (l *renewalLimit) observe(inflight int, took, target time.Duration) {
 
 // renewalTarget returns how long a renewal may take before the limit falls.
 func (l *Lease) renewalTarget() time.Duration {
-	if slices.ContainsFunc(l.client.config.specs, nodeSpec.isWrapped) { // it may first have to wait for the pipeline in flight
-		return 2 * l.spec.config.timeout
+	if slices.ContainsFunc(l.client.config.specs, nodeSpec.isWrapped) {
+		return timeouts.WrappedRenewal.Of(l.spec.config.timeout)
 	}
 	return l.spec.config.timeout
 }
@@ -163,7 +163,7 @@ func (l *Lease) beginRenewal(position int, needed time.Duration) renewalAttempt 
 	l.mu.Lock()
 	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.delay
 	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // unless stopped, or lengthened by Extend
-	x.minWait = min(l.remaining()/2, patience.MaxTimeouts*l.spec.config.timeout)
+	x.minWait = min(l.remaining()/2, timeouts.LateReply.Of(l.spec.config.timeout))
 	isHopeless := l.remaining() < min(needed, l.spec.config.ttl/3)
 	l.renewal.shed = isHopeless && l.renewal.failures == 0
 	l.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redquorum/locks/internal/admission"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
 // OnOverload registers f as [admission.Controller.OnOverload]. It must be called before the first operation.
@@ -43,7 +44,7 @@ func (e *Engine) notAdmitted(err error) Result {
 // abandon keeps the place of an attempt that ctx has interrupted until its rollback is decided or has timed out.
 func (e *Engine) abandon(ctx context.Context, place *admission.Place, rollback *round, timeout time.Duration) {
 	if e.isCongested(timeout) {
-		timeout *= longTimeoutFactor
+		timeout = timeouts.LongRound.Of(timeout)
 	}
 	undone := place.Abandon(ctx)
 	timer := time.AfterFunc(timeout, undone)
@@ -66,5 +67,5 @@ func (e *Engine) recordCongestion(congested bool) {
 // that timeout.
 func (e *Engine) isCongested(timeout time.Duration) bool {
 	at := e.congestedAt.Load()
-	return at != nil && time.Since(*at) < longTimeoutFactor*timeout
+	return at != nil && time.Since(*at) < timeouts.Congestion.Of(timeout)
 }

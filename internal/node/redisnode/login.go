@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
 // maxLoginTimeout caps the growth of the login timeout after slow logins.
@@ -78,10 +79,9 @@ func (n *Node) handshake(ctx context.Context, s *session, first func(ctx context
 // withLoginTimeout limits a login to one node timeout for each of its steps, or to twice the duration of the last login
 // if that is longer. A provider that is merely slow thus gets through, and one that hangs is retried ever less often.
 func (q *sendQueue) withLoginTimeout(ctx context.Context) (_ context.Context, finish func()) {
-	const steps = 8
 	began := time.Now()
 	adaptive := min(2*time.Duration(q.lastLogin.Load()), maxLoginTimeout)
-	ctx, cancel := context.WithTimeout(ctx, max(steps*q.timeout, adaptive))
+	ctx, cancel := context.WithTimeout(ctx, max(timeouts.Login.Of(q.timeout), adaptive))
 	return ctx, func() {
 		cancel()
 		q.lastLogin.Store(int64(time.Since(began)))

@@ -13,6 +13,7 @@ import (
 	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/patience"
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
 // The defaults of go-redis for DialerRetries and DialerRetryTimeout.
@@ -57,7 +58,7 @@ func (c *clusterConfig) orNodeTimeout(d time.Duration) time.Duration {
 func (c *clusterConfig) openShard(ctx context.Context, r *router, server *redis.Client) *sendQueue {
 	cluster, opt, timeout := r.node, c.optionsOf(server), c.timeout
 	redirected := newSendQueue(ctx, timeout, func(ctx context.Context) (conn, error) {
-		return cluster.newClientConn(ctx, 4*timeout), nil // go-redis may have to log in to both servers
+		return cluster.newClientConn(ctx, timeouts.Redirect.Of(timeout)), nil
 	})
 	n := cluster.registry.open(cluster.name, opt, timeout, c.orNodeTimeout(c.opt.DialTimeout), c.orNodeTimeout(opt.ReadTimeout))
 	n.cluster = cluster

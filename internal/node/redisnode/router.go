@@ -11,7 +11,7 @@ import (
 
 	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/node"
-	"github.com/redquorum/locks/internal/patience"
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
 // router distributes the calls of a cluster over its shards, by the slot map of go-redis. Each shard has its own queue,
@@ -111,7 +111,7 @@ func (r *router) scheduleSweep() {
 		return
 	}
 	r.isSweepDue = true
-	idle := patience.MaxTimeouts * r.node.queue.timeout // no round is waiting by then
+	idle := timeouts.IdleShard.Of(r.node.queue.timeout)
 	r.workers.Go(func() {
 		if await.Sleep(idle, r.node.queue.ctx.Done(), nil) {
 			r.sweep(idle)

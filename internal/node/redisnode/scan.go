@@ -10,14 +10,12 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/timeouts"
 )
 
-const (
-	// scanCount is the number of keys that one SCAN examines. The server runs no lock command meanwhile.
-	scanCount = 250
-	// scanDialSteps is the number of node timeouts that a scan allows for discovery, connecting and TLS.
-	scanDialSteps = 4
-)
+// scanCount is the number of keys that one SCAN examines. The server runs no lock command meanwhile.
+const scanCount = 250
 
 var (
 	errHiddenCluster = errors.New("the client hides the shards of its cluster: pass or embed the *redis.ClusterClient")
@@ -58,7 +56,7 @@ func (n *Node) scanNewConn(ctx context.Context, s *keyScan) error {
 	defer cancel()
 
 	d := newDialer(n.opt, n.queue.timeout)
-	dialTimeout := time.AfterFunc(scanDialSteps*n.queue.timeout, cancel) // a deadline on ctx would also end the connection
+	dialTimeout := time.AfterFunc(timeouts.ScanDial.Of(n.queue.timeout), cancel) // a deadline on ctx would also end the connection
 	conn, err := n.openSession(ctx, d)
 	if timedOut := !dialTimeout.Stop(); timedOut && err != nil {
 		return d.stallError()

@@ -144,7 +144,7 @@ var overloadMutants = []mutant{
 		"l.remaining()/2", "0",
 		test(redlock, "TestRenewal_LosesOnlySurplus")},
 	{"overload: a renewal depends on the timeouts of its connection", redlock + "renewer.go",
-		"patience.MaxTimeouts*l.spec.config.timeout", "patience.MaxTimeouts*time.Hour",
+		"timeouts.LateReply.Of(l.spec.config.timeout)", "timeouts.LateReply.Of(time.Hour)",
 		test(redlock, "TestAutoExtend_TimesOutWithoutItsConnection")},
 	{"overload: a release waits for a late renewal", redlock + "renewer.go",
 		"if l.callers.Load() > 0 {", "if false {",

@@ -9,7 +9,7 @@ var transportMutants = []mutant{
 		"if len(p.inflight) == 1 {", "if false {",
 		test(redisnode, "TestPipeline_BlockedWriteTimesOut")},
 	{"pipeline: a flushed script is not sent again", redisnode + "pipeline.go",
-		"p.reloadUntil.Store(new(time.Now().Add(2 * p.queue.timeout)))", "",
+		"p.reloadUntil.Store(new(time.Now().Add(timeouts.ScriptReload.Of(p.queue.timeout))))", "_ = timeouts.Round",
 		test(redisnode, "TestNoScript_ReloadsEveryScript")},
 	{"pipeline: a call that is never repeated omits its script", redisnode + "pipeline.go",
 		" || !isRepeated(batch[0])", "",

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redquorum/locks/internal/admission"
 	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
@@ -14,8 +15,6 @@ import (
 )
 
 const (
-	// The limit on renewals in flight: see renewalLimit. More than the maximum would overflow the masters' send queues.
-	minInflightRenewals, initialInflightRenewals, maxInflightRenewals = 4, 64, 2048
 	// pollInterval is how long the renewer waits for the oldest renewal before it polls the others.
 	pollInterval = time.Millisecond
 	// minRetryDelay prevents a hot loop if masters fail and the leases are short.
@@ -45,10 +44,10 @@ func (r *renewer) enqueue(l *Lease) {
 
 func (r *renewer) run() {
 	var inflight []renewalAttempt
-	limit := renewalLimit{size: initialInflightRenewals}
-	for leases := r.dequeue(0, limit.size); len(leases)+len(inflight) > 0; leases = r.dequeue(len(inflight), limit.size) {
+	limit := admission.NewRenewalLimit()
+	for leases := r.dequeue(0, limit.Size()); len(leases)+len(inflight) > 0; leases = r.dequeue(len(inflight), limit.Size()) {
 		for _, l := range leases {
-			inflight = append(inflight, l.beginRenewal(len(inflight)+1, limit.needed))
+			inflight = append(inflight, l.beginRenewal(len(inflight)+1, limit.Needed()))
 		}
 		now := time.Now()
 		inflight = slices.DeleteFunc(inflight, func(a renewalAttempt) bool {
@@ -56,9 +55,9 @@ func (r *renewer) run() {
 			switch {
 			case !finished, a.extension == nil:
 			case !a.failed:
-				limit.observe(a.position, now.Sub(a.at), a.lease.renewalTarget())
-			case a.lease.Validity() > 0: // an outage, of which every lease must learn before it expires
-				limit.size = maxInflightRenewals
+				limit.Observe(a.position, now.Sub(a.at), a.lease.renewalTarget())
+			case a.lease.Validity() > 0:
+				limit.ObserveOutage()
 			}
 			return finished
 		})
@@ -80,23 +79,6 @@ func (r *renewer) dequeue(inflight, limit int) []*Lease {
 		r.queue = nil // release the backing array
 	}
 	return leases
-}
-
-// renewalLimit bounds the renewals in flight to what the masters answer within a target time. If they cannot keep up,
-// the surplus must wait in the client: time on a master counts against a lease, and a slow round must even be repeated.
-type renewalLimit struct {
-	size   int
-	needed time.Duration // while renewals exceed the target: the validity that a lease needs for its renewal to come in time
-}
-
-// observe adapts the limit to a successful renewal, which was the last of inflight when it began.
-func (l *renewalLimit) observe(inflight int, took, target time.Duration) {
-	fitting := min(minInflightRenewals+int(time.Duration(inflight)*target/max(took, 1)), maxInflightRenewals)
-	if took > target {
-		l.size, l.needed = min(l.size, fitting), 3*took
-	} else {
-		l.size, l.needed = max(l.size, fitting), min(l.needed, 3*took)
-	}
 }
 
 // renewalTarget returns how long a renewal may take before the limit falls.

@@ -23,6 +23,15 @@ const (
 	repairChecks = 4
 )
 
+// Shares of a duration, as divisors.
+const (
+	firstJitter   = 2  // of the interval: the first renewal spreads out the leases that were acquired together
+	laterJitter   = 10 // of the interval: later ones only keep them apart
+	replyShare    = 2  // of the remaining validity: the wait for late replies leaves time for another attempt
+	retryShare    = 8  // of the remaining validity: the pause after a failure leaves time for several
+	hopelessShare = 3  // of the TTL: a lease with more left is renewed, however slow the masters are
+)
+
 // renewer performs the renewals (automatic extensions) of a client. One goroutine, which runs only while there is work,
 // sends all that are due, so that they are pipelined. It finishes each as soon as it is decided, so no lease waits for
 // another.
@@ -107,7 +116,7 @@ type renewalState struct {
 func (l *Lease) startRenewing() {
 	l.renewal.auto = true
 	// Not from now: slow masters or a fence check may have used most of the TTL.
-	l.renewal.restart(l.start, l.jitteredInterval(2))
+	l.renewal.restart(l.start, l.jitteredInterval(firstJitter))
 	l.reschedule()
 }
 
@@ -145,8 +154,8 @@ func (l *Lease) beginRenewal(position int, needed time.Duration) renewalAttempt 
 	l.mu.Lock()
 	x.regular = l.client.clock.Since(l.renewal.began) >= l.renewal.delay
 	wanted := l.renewal.auto && l.remaining() < l.spec.config.ttl // unless stopped, or lengthened by Extend
-	x.minWait = min(l.remaining()/2, timeouts.LateReply.Of(l.spec.config.timeout))
-	isHopeless := l.remaining() < min(needed, l.spec.config.ttl/3)
+	x.minWait = min(l.remaining()/replyShare, timeouts.LateReply.Of(l.spec.config.timeout))
+	isHopeless := l.remaining() < min(needed, l.spec.config.ttl/hopelessShare)
 	l.renewal.shed = isHopeless && l.renewal.failures == 0
 	l.mu.Unlock()
 	if wanted && (x.regular || l.claim.NeedsRepair()) {
@@ -195,7 +204,7 @@ func (a *renewalAttempt) tryFinish(now time.Time) bool {
 		l.renewal.began, l.renewal.checksLeft = l.client.clock.Now(), 0
 		l.renewal.delay = extendRetryDelay(l.spec.config.interval, l.remaining())
 	case a.regular:
-		l.renewal.restart(a.began, l.jitteredInterval(10))
+		l.renewal.restart(a.began, l.jitteredInterval(laterJitter))
 	default:
 		l.renewal.checksLeft--
 	}
@@ -205,5 +214,5 @@ func (a *renewalAttempt) tryFinish(now time.Time) bool {
 
 // extendRetryDelay returns the delay after a failed extension, given the remaining validity.
 func extendRetryDelay(interval, remaining time.Duration) time.Duration {
-	return max(minRetryDelay, min(interval, remaining/8))
+	return max(minRetryDelay, min(interval, remaining/retryShare))
 }

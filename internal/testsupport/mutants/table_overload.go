@@ -141,7 +141,7 @@ var overloadMutants = []mutant{
 		"\td.inflight--\n", "",
 		test(quorum, "TestDequeue_OutlastsItsLimit")},
 	{"overload: a late renewal is discarded", redlock + "renewer.go",
-		"l.remaining()/2", "0",
+		"l.remaining()/replyShare", "0",
 		test(redlock, "TestRenewal_LosesOnlySurplus")},
 	{"overload: a renewal depends on the timeouts of its connection", redlock + "renewer.go",
 		"timeouts.LateReply.Of(l.spec.config.timeout)", "timeouts.LateReply.Of(time.Hour)",

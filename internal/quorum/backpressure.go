@@ -15,9 +15,7 @@ import (
 func (e *Engine) OnOverload(f func(roundTrip time.Duration)) { e.acquires.OnOverload = f }
 
 func (req *Request) admission() admission.Request {
-	return admission.Request{
-		Key: req.Keys[0].Lock, Timeout: req.Timeout, FIFO: req.Fair, HasTicket: req.Ticket != nil && !req.Ticket.New,
-	}
+	return admission.Request{Key: req.Keys[0].Lock, Timeout: req.Timeout, FIFO: req.Fair, HasTicket: req.hasTicket()}
 }
 
 // outageError carries the votes of an attempt without a quorum to the callers that wait behind it.

@@ -22,6 +22,9 @@ func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 	return res
 }
 
+// hasTicket reports whether an earlier operation may have stored the caller's ticket.
+func (req *Request) hasTicket() bool { return req.Ticket != nil && !req.Ticket.New }
+
 // seen returns t for an operation that follows one which has carried it. It returns nil if t is nil.
 func seen(t *node.Ticket) *node.Ticket {
 	if t == nil || !t.New {

@@ -60,7 +60,12 @@ func (s restartStates) remainingQuarantine(i int, retried bool) (left time.Durat
 // A single node is never taken for new, as it looks the same after any restart.
 func (s restartStates) allNew() bool {
 	return len(s.nodes) > 1 && !slices.ContainsFunc(s.nodes, func(state *node.RestartState) bool {
-		return state == nil || !state.Record.IsNew() || state.Age < s.took || state.Longest > 0 || state.Indexed > 0
+		if state == nil {
+			return true
+		}
+		mayHaveVoted := !state.Record.IsNew() || state.Age < s.took
+		hasReceivedLock := state.Longest > 0 || state.Indexed > 0
+		return mayHaveVoted || hasReceivedLock
 	})
 }
 

@@ -53,7 +53,9 @@ func (c *Claim) raiseToken(ctx context.Context, token int64, agreed []bool, star
 		}
 		r.dropQueued()
 		counter := highestBid(res.Votes)
-		if counter == 0 || attempt == maxRaises || e.isCanceled(ctx) || e.remainingValidity(c.req.TTL, start) <= 0 {
+		mayOutbid := counter != 0 && attempt < maxRaises
+		isOutOfTime := e.isCanceled(ctx) || e.remainingValidity(c.req.TTL, start) <= 0
+		if !mayOutbid || isOutOfTime {
 			return res
 		}
 		token, agreed = e.pickToken(counter, start, attempt), nil

@@ -82,7 +82,7 @@ var restartMutants = []mutant{
 		"state.Behind <= node.MaxRoundSpan", "true",
 		test(redlock, "TestQuarantine_LastsUntilMasterClockIsSet")},
 	{"quarantine: a repaired master counts as new", quorum + "quarantine_length.go",
-		" || state.Longest > 0", "",
+		"state.Longest > 0 || ", "",
 		test(redlock, "TestQuarantine_RepairedMasterIsNotNew")},
 	{"quarantine: a master with a long lock counts as new", quorum + "quarantine_length.go",
 		" || state.Indexed > 0", "",

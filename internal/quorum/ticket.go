@@ -7,7 +7,7 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// Enqueue stores or renews the request's ticket on every node. It returns once a majority has accepted it or no longer
+// Enqueue stores or refreshes the request's ticket on every node. It returns once a majority has accepted it or no longer
 // can. The result always has the votes; outstanding ones are unknown.
 func (e *Engine) Enqueue(ctx context.Context, req Request) Result {
 	place, err := e.heartbeats.Enter(ctx, req.admission())
@@ -35,14 +35,14 @@ func seen(t *node.Ticket) *node.Ticket {
 	return &again
 }
 
-// maxRenewals is how many tickets one script renews, which keeps it below a millisecond.
-const maxRenewals = 500
+// maxHeartbeats is how many tickets one script refreshes, which keeps it below a millisecond.
+const maxHeartbeats = 500
 
-// RenewTickets sends heartbeats for one or more settled tickets, which must be sorted by number. It does not block.
+// SendHeartbeats sends heartbeats for one or more settled tickets, which must be sorted by number. It does not block.
 // wait gives each script its own timeout, and returns the result of the first that fails, or of the last.
-func (e *Engine) RenewTickets(req Request, tickets []*node.Ticket) (wait func() Result) {
+func (e *Engine) SendHeartbeats(req Request, tickets []*node.Ticket) (wait func() Result) {
 	var rounds []*round
-	for batch := range slices.Chunk(tickets, max(1, maxRenewals/len(req.Keys))) {
+	for batch := range slices.Chunk(tickets, max(1, maxHeartbeats/len(req.Keys))) {
 		op := &node.Op{Kind: node.Renew, Primitive: req.Primitive, Keys: req.Keys, Permits: req.Permits, Tickets: batch}
 		rounds = append(rounds, e.startRound(op, nil))
 	}

@@ -15,7 +15,7 @@ import (
 const maxPolling = 8
 
 // backlogs keeps the waiters of one client for each FIFO lock in ticket order. Only the first few of them poll. The
-// others are parked: they sleep until they are woken or move up, and their tickets are renewed in batches.
+// others are parked: they sleep until they are woken or move up, and their tickets are refreshed in batches.
 type backlogs struct {
 	engine *quorum.Engine
 
@@ -26,7 +26,7 @@ type backlogs struct {
 type backlog struct {
 	req     quorum.Request
 	entries []*backlogEntry // in ticket order
-	timer   *time.Timer     // for the next renewal; nil if there is none
+	timer   *time.Timer     // for the next heartbeat; nil if there is none
 }
 
 type backlogEntry struct {
@@ -87,7 +87,7 @@ func (s *backlogs) park(e *backlogEntry) bool {
 	b := e.backlog
 	e.parked = b.indexOf(e) >= maxPolling
 	if e.parked && b.timer == nil {
-		b.timer = time.AfterFunc(heartbeatInterval, func() { s.renew(b) })
+		b.timer = time.AfterFunc(heartbeatInterval, func() { s.refresh(b) })
 	}
 	return e.parked
 }
@@ -98,13 +98,13 @@ func (s *backlogs) unpark(e *backlogEntry) {
 	e.parked = false
 }
 
-// renew renews the tickets of the parked waiters. Without a quorum it lets all of them poll, so that they dequeue.
-func (s *backlogs) renew(b *backlog) {
+// refresh refreshes the tickets of the parked waiters. Without a quorum it lets all of them poll, so that they dequeue.
+func (s *backlogs) refresh(b *backlog) {
 	if !s.engine.BeginOp() {
 		return
 	}
 	defer s.engine.EndOp()
-	if wait := s.sendRenewal(b); wait == nil || !wait().Outage() {
+	if wait := s.sendHeartbeats(b); wait == nil || !wait().Outage() {
 		return
 	}
 	s.mu.Lock()
@@ -114,9 +114,9 @@ func (s *backlogs) renew(b *backlog) {
 	}
 }
 
-// sendRenewal sends under mu, so that a renewal cannot follow the removal of its ticket and restore it. It returns nil
+// sendHeartbeats sends under mu, so that a heartbeat cannot follow the removal of its ticket and restore it. It returns nil
 // if no waiter is parked.
-func (s *backlogs) sendRenewal(b *backlog) (wait func() quorum.Result) {
+func (s *backlogs) sendHeartbeats(b *backlog) (wait func() quorum.Result) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var tickets []*node.Ticket
@@ -130,5 +130,5 @@ func (s *backlogs) sendRenewal(b *backlog) (wait func() quorum.Result) {
 		return nil
 	}
 	b.timer.Reset(heartbeatInterval)
-	return s.engine.RenewTickets(b.req, tickets)
+	return s.engine.SendHeartbeats(b.req, tickets)
 }

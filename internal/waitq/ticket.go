@@ -31,7 +31,7 @@ func (w *waiter) settleTicket(ctx context.Context) (free bool) {
 	return isFree(res)
 }
 
-// heartbeat renews the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which
+// heartbeat refreshes the ticket, and reports whether the lock is free. Without a quorum it removes the ticket, which
 // would only block the masters that it reaches. The waiter keeps its number.
 func (w *waiter) heartbeat(ctx context.Context) (free bool) {
 	res := w.storeTicket(ctx, w.ticket)
@@ -45,7 +45,7 @@ func (w *waiter) storeTicket(ctx context.Context, ticket node.Ticket) quorum.Res
 	if ticket.Fair && !ticket.Settled {
 		ticket.Number = 0 // a master would return it, which would count as its own proposal
 	}
-	w.renewed = time.Now()
+	w.refreshed = time.Now()
 	discard(w.wakeup.poll) // the replies will show whatever a missed wake-up would have
 	res := w.manager.config.Engine.Enqueue(ctx, w.request(ticket))
 	w.updateTicket(res.Votes)
@@ -79,7 +79,7 @@ func (w *waiter) forgetNumber() {
 
 // dequeue removes the ticket if masters may have it. It passes the turn, as the next caller may find a quorum sooner.
 func (w *waiter) dequeue() {
-	w.leaveBacklog() // first, so that no renewal restores the ticket
+	w.leaveBacklog() // first, so that no heartbeat restores the ticket
 	if w.enqueued {
 		w.manager.config.Engine.Dequeue(w.request(w.ticket))
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Redlock is the implementation in package redlock.
-var Redlock, _ = witness.Internals.(Internals)
+var Redlock = witness.Internals.(Internals) //nolint:errcheck // a changed signature must fail every test at its start
 
 // Internals are the parts of package redlock that users cannot or need not call.
 type Internals interface {

@@ -29,7 +29,8 @@ func TestChoose(t *testing.T) {
 				left: tt.left, isLimited: true, hasDeadline: true, latest: roundTrip, lasting: roundTrip, isMeasured: true,
 				areFailing: true, mayOvertake: mayOvertake,
 			}
-			if tt.change(&s); choose(s) != want {
+			tt.change(&s)
+			if choose(s) != want {
 				t.Errorf("%s: choose(%+v) = %d, want %d", tt.name, s, choose(s), want)
 			}
 		}

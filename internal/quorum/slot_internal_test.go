@@ -19,7 +19,8 @@ func TestFreedSlots_TakesLatest(t *testing.T) {
 	if !slices.Equal(slots, []int{1, 0}) {
 		t.Errorf("slots %v", slots)
 	}
-	if f.release("a"); len(f.byKey) > 0 {
+	f.release("a")
+	if len(f.byKey) > 0 {
 		t.Error("the list outlasts its waiters")
 	}
 }

@@ -9,9 +9,8 @@ type Multiple int64
 
 // Of returns the duration for a node timeout of up to ten years.
 func (m Multiple) Of(nodeTimeout time.Duration) time.Duration {
-	const unit = time.Duration(Round)
-	whole, tenths := time.Duration(m)/unit, time.Duration(m)%unit // separate, or the product could overflow
-	return whole*nodeTimeout + tenths*nodeTimeout/unit
+	whole, tenths := m/Round, m%Round // separate, or the product could overflow
+	return time.Duration(whole)*nodeTimeout + time.Duration(tenths)*nodeTimeout/time.Duration(Round)
 }
 
 // Rounds.

@@ -119,7 +119,8 @@ func (f *fakeCluster) loadSlots(context.Context) ([]redis.ClusterSlot, error) {
 
 func (f *fakeCluster) dial(ctx context.Context, _, shard string) (net.Conn, error) {
 	var delay time.Duration
-	if f.update(func() { delay = f.dialDelay }); !await.Sleep(delay, ctx.Done(), nil) {
+	f.update(func() { delay = f.dialDelay })
+	if !await.Sleep(delay, ctx.Done(), nil) {
 		return nil, ctx.Err()
 	}
 	f.mu.Lock()

@@ -56,7 +56,7 @@ func TestOpenCluster_GivesUpOnVanishedHost(t *testing.T) {
 		f.update(func() { f.dialDelay = time.Minute })
 		f.learnOfMove()
 		server, _ := f.ShardOf("x").(*redis.Client)
-		if began := time.Now(); server.ClusterSlots(t.Context()).Err() == nil || time.Since(began) > 2*fakeTimeout {
+		if began := time.Now(); server.Ping(t.Context()).Err() == nil || time.Since(began) > 2*fakeTimeout {
 			t.Errorf("it took %v", time.Since(began))
 		}
 	})

@@ -17,7 +17,8 @@ const minLimitedPipeline = 4
 func (q *sendQueue) observePipeline(calls int, took time.Duration) {
 	_, isWrapped := q.conn.conn.(*clientConn)
 	wasTooLarge := took >= q.timeout && calls >= minLimitedPipeline
-	if q.pipelineLimit = 0; isWrapped && wasTooLarge {
+	q.pipelineLimit = 0
+	if isWrapped && wasTooLarge {
 		q.pipelineLimit = calls / 2
 	}
 }

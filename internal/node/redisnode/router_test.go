@@ -113,7 +113,8 @@ func TestRouter_DequeueFollowsRedirectedAcquire(t *testing.T) {
 		f.Put(acquire)
 		time.Sleep(5 * moment)
 		f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, replyGranted })
-		if nodetest.Ask(f, dequeue); acquire.Delivery() != node.Replied {
+		nodetest.Ask(f, dequeue)
+		if acquire.Delivery() != node.Replied {
 			t.Error("the dequeue has overtaken the acquire")
 		}
 	})

@@ -143,6 +143,7 @@ func (f *fakeCluster) dial(ctx context.Context, _, shard string) (net.Conn, erro
 	go func() {
 		for words := range commands {
 			if reply := f.execute(shard, words); reply == replyLost {
+				time.Sleep(moment) // unlike a socket, a closed pipe would reject the read deadline that the client is setting
 				_ = far.Close()
 			} else if reply != "" {
 				_, _ = io.WriteString(far, reply+"\r\n")

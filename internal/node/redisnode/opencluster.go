@@ -16,10 +16,11 @@ import (
 	"github.com/redquorum/locks/internal/timeouts"
 )
 
-// The defaults of go-redis for DialerRetries and DialerRetryTimeout.
+// The defaults of go-redis for DialerRetries, DialerRetryTimeout and ConnMaxIdleTime.
 const (
 	defaultDials     = 5
 	defaultDialPause = 100 * time.Millisecond
+	defaultIdleTime  = 30 * time.Minute
 )
 
 // OpenCluster returns a node with a dedicated connection to each shard in use. A private go-redis client keeps the slot
@@ -63,6 +64,7 @@ func (c *clusterConfig) openShard(ctx context.Context, r *router, server *redis.
 	n := cluster.registry.open(cluster.name, opt, timeout, c.orNodeTimeout(c.opt.DialTimeout), c.orNodeTimeout(opt.ReadTimeout))
 	n.cluster = cluster
 	n.slotMode.Store(int32(AllSlots))
+	n.queue.distantIdle = cmp.Or(max(0, c.opt.ConnMaxIdleTime), defaultIdleTime)
 	n.queue.login = r.withRerouting(n.queue, server, withDialRetries(server, n.login))
 	n.queue.redirect = func(call *node.Call, reply error) {
 		if strings.HasSuffix(reply.Error(), " "+opt.Addr) { // the host name has moved to another server

@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -45,6 +46,31 @@ func TestOpenCluster_KeepsDialTimeout(t *testing.T) {
 			f.learnOfMove()
 			if err := verify(f); (err == nil) != connects {
 				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestOpenCluster_KeepsIdleConnectionToDistantShard(t *testing.T) {
+	const idle = 10 * time.Minute
+	for name, tt := range map[string]struct {
+		login, maxIdleTime time.Duration
+		redials            bool
+	}{
+		"near":                    {quickLogin, 0, true},
+		"distant":                 {2 * quickLogin, 0, false},
+		"distant, limit disabled": {2 * quickLogin, -1, false},
+		"distant, limit exceeded": {2 * quickLogin, idle / 2, true},
+	} {
+		open := func(opt *redis.ClusterOptions) *Node {
+			opt.ConnMaxIdleTime = tt.maxIdleTime
+			opt.OnConnect = func(context.Context, *redis.Conn) error { time.Sleep(tt.login); return nil }
+			return dedicated(opt)
+		}
+		runFakeCluster(t, name, open, func(t *testing.T, f *fakeCluster) {
+			time.Sleep(idle)
+			if began := time.Now(); verify(f) != nil || (time.Since(began) > 0) != tt.redials {
+				t.Errorf("the next call took %v", time.Since(began))
 			}
 		})
 	}

@@ -80,7 +80,8 @@ func Name(parts ...string) string {
 // body, its headers are discarded and the response is 503 Service Unavailable. Part of its work may have been done.
 //
 // The handler gets a wrapper of the [http.ResponseWriter]. It has the same optional interfaces of the standard library,
-// such as [http.Flusher] and [http.Hijacker], and its Unwrap method returns the original.
+// such as [http.Flusher] and [http.Hijacker], and its Unwrap method returns the original. The writers of gin, negroni
+// and chi are passed on unwrapped.
 //
 // A request that does not acquire the lock receives one of these statuses:
 //

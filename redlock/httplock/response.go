@@ -22,12 +22,17 @@ type response struct {
 	replaced atomic.Bool
 }
 
-// ginWriter is the part of gin.ResponseWriter that shows its state. gin's handlers write to it directly, whichever
-// writer a middleware passes on.
-type ginWriter interface {
-	Written() bool
-	Status() int
-}
+// The writers of some frameworks track the response themselves. They are not wrapped, since handlers assert their types.
+type (
+	ginWriter interface { // also that of negroni
+		Status() int
+		Written() bool
+	}
+	chiWriter interface {
+		Status() int
+		BytesWritten() int
+	}
+)
 
 func newResponse(w http.ResponseWriter) *response {
 	return &response{w: w, header: w.Header().Clone()}
@@ -36,10 +41,7 @@ func newResponse(w http.ResponseWriter) *response {
 // replace reports whether the handler has sent nothing. If so, it discards the handler's headers, which describe
 // another body, and its later output: echo writes a handler's error only after the middleware has returned.
 func (r *response) replace() bool {
-	if r.started.Load() {
-		return false
-	}
-	if g, ok := r.w.(ginWriter); ok && (g.Written() || g.Status() > http.StatusOK) {
+	if r.hasStarted() {
 		return false
 	}
 	r.replaced.Store(true)
@@ -48,8 +50,23 @@ func (r *response) replace() bool {
 	return true
 }
 
+func (r *response) hasStarted() bool {
+	switch w := r.w.(type) {
+	case ginWriter:
+		return w.Written() || w.Status() > http.StatusOK // gin defers the status, which is 200 at first
+	case chiWriter:
+		return w.BytesWritten() > 0 || w.Status() != 0
+	default:
+		return r.started.Load()
+	}
+}
+
 // writer returns the writer for the handler, which has the same optional interfaces as r.w.
 func (r *response) writer() http.ResponseWriter {
+	switch r.w.(type) {
+	case ginWriter, chiWriter:
+		return r.w
+	}
 	return httpsnoop.Wrap(r.w, httpsnoop.Hooks{
 		WriteHeader: func(httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc { return r.writeHeader },
 		Write:       func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc { return trackWrite(r, next) },

@@ -186,3 +186,41 @@ func TestMiddleware_KeepsOptionalInterfaces(t *testing.T) {
 		}
 	}))
 }
+
+// statusRecorder has the status 0 until the response begins.
+type statusRecorder struct{ *httptest.ResponseRecorder }
+
+func (r statusRecorder) Status() int { return r.Code }
+
+type negroniRecorder struct{ statusRecorder }
+
+func (r negroniRecorder) Written() bool { return r.Code != 0 }
+
+type chiRecorder struct{ statusRecorder }
+
+func (r chiRecorder) BytesWritten() int { return r.Body.Len() }
+
+// negroni's logger, for example, panics unless it gets negroni's writer.
+func TestMiddleware_PassesOnWriterOfFramework(t *testing.T) {
+	for name, wrap := range map[string]func(statusRecorder) http.ResponseWriter{
+		"negroni": func(r statusRecorder) http.ResponseWriter { return negroniRecorder{r} },
+		"chi":     func(r statusRecorder) http.ResponseWriter { return chiRecorder{r} },
+	} {
+		for responds, body := range map[bool]string{true: "", false: unavailableText} {
+			recorder := httptest.NewRecorder()
+			recorder.Code = 0
+			outer := wrap(statusRecorder{recorder})
+			loseAfter(t, func(w http.ResponseWriter) {
+				if w != outer {
+					t.Errorf("%s: the handler got a %T", name, w)
+				}
+				if responds {
+					w.WriteHeader(http.StatusOK)
+				}
+			}).ServeHTTP(outer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody))
+			if got := recorder.Body.String(); got != body {
+				t.Errorf("%s: body %q, want %q", name, got, body)
+			}
+		}
+	}
+}

@@ -45,10 +45,10 @@ type record struct {
 // TestPlay prints the records of the cells as JSON, by name.
 func TestPlay(t *testing.T) {
 	if *realTimeFlag {
-		const together = 18 // the cells mostly wait
-		playAll(t, realTimeClients, together)
+		// The cells mostly wait, but too many with 300 callers would overload the servers before the fault.
+		playAll(t, realTimeClients, map[int]int{1: 30, 300: 5})
 	}
-	inVirtualTime(t, func(t *testing.T) { playAll(t, virtualTimeClients, 1) })
+	inVirtualTime(t, func(t *testing.T) { playAll(t, virtualTimeClients, map[int]int{1: 1, 300: 1}) })
 }
 
 func inVirtualTime(t *testing.T, f func(t *testing.T)) {
@@ -65,29 +65,29 @@ func exitWith[T any](results T) {
 	os.Exit(0) //nolint:revive // see above
 }
 
-// playAll plays so many cells at a time, and then exits.
-func playAll(t *testing.T, clients map[string]opener, together int) {
+// playAll plays the cells, and then exits. together is how many run at a time, by their number of callers.
+func playAll(t *testing.T, clients map[string]opener, together map[int]int) {
 	t.Helper()
 	var (
 		mu      sync.Mutex
 		records = map[string][]record{}
 		cells   sync.WaitGroup
-		running = make(chan struct{}, together)
 	)
-	for clientName, open := range clients {
-		for faultName, f := range faults {
-			if clientName == "fakelock" && f.stall > 0 { // it has no such fault
-				continue
-			}
-			for callName, do := range calls {
-				for _, callers := range callerCounts {
+	for callers, limit := range together {
+		running := make(chan struct{}, limit)
+		for clientName, open := range clients {
+			for faultName, f := range faults {
+				if clientName == "fakelock" && f.stall > 0 { // it has no such fault
+					continue
+				}
+				for callName, do := range calls {
 					name := fmt.Sprintf("%s/%s/%s/%d", clientName, faultName, callName, callers)
 					if !must(regexp.MatchString(*cellsFlag, name)) {
 						continue
 					}
 					for range *playsFlag {
-						running <- struct{}{}
 						cells.Go(func() {
+							running <- struct{}{}
 							r := play(t, open, f, do, callers)
 							<-running
 							mu.Lock()

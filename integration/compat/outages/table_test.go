@@ -30,8 +30,6 @@ var (
 	maxWait = 15 * timeout // of the calls that retry
 )
 
-var callerCounts = []int{1, 300}
-
 // fault is what happens to the masters that it hits.
 type fault struct {
 	refuses, hangs bool

@@ -65,6 +65,7 @@ var sinceBaseline = []exception{
 		"a request is refused after one full attempt, where the baseline began a second"},
 	{`.*/below timeout/.*/300`, `\+success|-(ErrNoQuorum|DeadlineExceeded|failed \w+)`, 0,
 		"a call that has waited for a full pipeline gets more time"},
+	{`URL/short stall/(Extend|Verify|Close)/300`, `-failed Extend`, 0, "renewals outlast a stall below the node timeout"},
 	{`URL/below timeout/httplock/300`, `-(status 503|Extend)`, 0, "every request is served, and ends before a renewal is due"},
 	{`.*/below timeout/(Acquire|TryAcquire|Do, fault before|httplock)/300`, ``, 8,
 		"such a delay looks like overload, so the window of an idle client needs ten round trips to grow"},

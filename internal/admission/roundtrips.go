@@ -2,19 +2,23 @@ package admission
 
 import "time"
 
-// roundTrips tells a lasting delay from a stall. A stall lengthens all round trips in flight, but only one of two that
-// do not overlap.
+// samplesPerRoundTrip spaces the samples further apart than the answers after a stall. With fewer, an overload would
+// be noticed later, and take longer to clear.
+const samplesPerRoundTrip = 4
+
+// roundTrips tells a lasting delay from a stall. A stall lengthens all round trips in flight, but they end together, so
+// only one of them becomes a sample.
 type roundTrips struct {
 	latest time.Duration
 
-	previous, sample time.Duration // sample began after previous had ended
-	sampledAt        time.Time     // when sample ended
+	previous, sample time.Duration
+	sampledAt        time.Time // when sample ended
 }
 
 // observe records a round trip that has just ended.
 func (r *roundTrips) observe(roundTrip time.Duration, now time.Time) {
 	r.latest = roundTrip
-	if began := now.Add(-roundTrip); !began.Before(r.sampledAt) {
+	if now.Sub(r.sampledAt) >= roundTrip/samplesPerRoundTrip {
 		r.previous, r.sample, r.sampledAt = r.sample, roundTrip, now
 	}
 }

@@ -28,6 +28,11 @@ func (h *History) recordTicket(master int, op *node.Op, v node.Vote) {
 	}
 }
 
+// queuedBehind reports whether a was called after the queue position of o was settled.
+func (a *acquisition) queuedBehind(o *acquisition) bool {
+	return o.settled != 0 && o.settled < a.called
+}
+
 // checkOrder checks that the grant of a FIFO lock did not overtake an earlier waiter (I8). The caller holds mu.
 func (h *History) checkOrder(a *acquisition) {
 	if !a.lock.isFIFO() || h.plan.Loss > 0 {
@@ -37,10 +42,11 @@ func (h *History) checkOrder(a *acquisition) {
 	for _, o := range h.acquisitions {
 		switch {
 		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO():
+		case o.queuedBehind(a) && o.lock.Permits > a.lock.Permits:
+			// Its limit may have room for both (I2), and either call may return first.
 		case o.isHeld():
 			taken++
-		case o.isWaiting() && o.settled != 0 && o.settled < a.called &&
-			h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
+		case o.isWaiting() && a.queuedBehind(o) && h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++
 			if o.lock.excludes(a.lock) {
 				h.violatef("I8: %v has %v, and %v waits for %v since before", a, a.lock, o, o.lock)

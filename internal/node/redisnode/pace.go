@@ -7,18 +7,28 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// minLimitedPipeline is the smallest pipeline whose size may be the reason that it is slow.
-const minLimitedPipeline = 4
+const (
+	// minLimitedPipeline is the smallest pipeline whose size may be the reason that it is slow.
+	minLimitedPipeline = 4
+	// steadyJitter is the share by which a steady delay may vary, as a divisor.
+	steadyJitter = 4
+)
 
 // observePipeline halves the next pipeline of a wrapped client if this one has taken a whole node timeout.
 //
 // Such a client sends one pipeline at a time, and returns its replies together. An extension therefore waits for the
 // pipeline in flight and for all of its own, which under overload can take longer than its lease has left.
+//
+// A steady delay is taken for latency, under which smaller pipelines would only serve fewer calls.
 func (q *sendQueue) observePipeline(calls int, took time.Duration) {
-	_, isWrapped := q.conn.conn.(*clientConn)
-	wasTooLarge := took >= q.timeout && calls >= minLimitedPipeline
-	q.pipelineLimit = 0
-	if isWrapped && wasTooLarge {
+	c, isWrapped := q.conn.conn.(*clientConn)
+	if !isWrapped {
+		return
+	}
+	mayBeTooLarge := took >= q.timeout && calls >= minLimitedPipeline
+	isSteady := c.lastPipeline >= q.timeout && (took-c.lastPipeline).Abs() < took/steadyJitter
+	q.pipelineLimit, c.lastPipeline = 0, took
+	if mayBeTooLarge && !isSteady {
 		q.pipelineLimit = calls / 2
 	}
 }

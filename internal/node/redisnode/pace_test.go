@@ -16,11 +16,15 @@ func TestPreparePipeline_LimitsOnlyAfterSlowPipeline(t *testing.T) {
 		extensions                   int
 		wantAcquires, wantExtensions int
 	}{
-		"slow":            {new(clientConn), 10, timeout, 3, 5, 3},
-		"many extensions": {new(clientConn), 10, timeout, 2 * maxInflight, 5, maxInflight - 5},
-		"in time":         {new(clientConn), 10, timeout - 1, 3, acquires, 3},
-		"slow but small":  {new(clientConn), minLimitedPipeline - 1, timeout, 3, acquires, 3},
-		"dedicated":       {new(nodeConn), 10, timeout, 3, acquires, 3},
+		"slow":             {new(clientConn), 10, timeout, 3, 5, 3},
+		"many extensions":  {new(clientConn), 10, timeout, 2 * maxInflight, 5, maxInflight - 5},
+		"in time":          {new(clientConn), 10, timeout - 1, 3, acquires, 3},
+		"slow but small":   {new(clientConn), minLimitedPipeline - 1, timeout, 3, acquires, 3},
+		"steady delay":     {&clientConn{lastPipeline: timeout * 11 / 10}, 10, timeout, 3, acquires, 3},
+		"rising delay":     {&clientConn{lastPipeline: timeout}, 10, 2 * timeout, 3, 5, 3},
+		"falling delay":    {&clientConn{lastPipeline: 2 * timeout}, 10, timeout, 3, 5, 3},
+		"just turned slow": {&clientConn{lastPipeline: timeout - 1}, 10, timeout, 3, 5, 3},
+		"dedicated":        {new(nodeConn), 10, timeout, 3, acquires, 3},
 	} {
 		q := newSendQueue(t.Context(), timeout, nil)
 		q.conn = &pipelinedConn{conn: tt.conn}

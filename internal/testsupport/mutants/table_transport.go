@@ -92,6 +92,9 @@ var transportMutants = []mutant{
 	{"cluster: extensions wait for the acquires of a spike", redisnode + "pace.go",
 		"q.pipelineLimit = calls / 2", "",
 		test(redlock, "TestCluster_KeepsLeasesInSpike")},
+	{"cluster: latency shrinks the pipelines", redisnode + "pace.go",
+		"< took/steadyJitter", "< 0",
+		test(redisnode, "TestPreparePipeline_LimitsOnlyAfterSlowPipeline")},
 
 	{"batch: it ignores tombstones", lua + "mutex/batch.lua",
 		"tombstones + 1, copies + n", "reservations + 1, copies + n",

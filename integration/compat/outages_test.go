@@ -63,6 +63,8 @@ var sinceBaseline = []exception{
 		"a request that has only met the failure of an earlier one gets a full attempt of its own"},
 	{`(own client|URL)/long stall/httplock/.*`, `\+(status 503|failed Acquire)|-(status 404|Acquire|Release|Node)`, 0,
 		"a request is refused after one full attempt, where the baseline began a second"},
+	{`URL/long stall/httplock/300`, `\+(status 404|Acquire|Release|Node)`, 0.6,
+		"a request that has queued is served if its own attempt outlasts the stall"},
 	{`.*/below timeout/.*/300`, `\+success|-(ErrNoQuorum|DeadlineExceeded|failed \w+)`, 0,
 		"a call that has waited for a full pipeline gets more time"},
 	{`URL/short stall/(Extend|Verify|Close)/300`, `-failed Extend`, 0, "renewals outlast a stall below the node timeout"},

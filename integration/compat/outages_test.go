@@ -65,6 +65,8 @@ var sinceBaseline = []exception{
 		"a request is refused after one full attempt, where the baseline began a second"},
 	{`URL/long stall/httplock/300`, `\+(status 404|Acquire|Release|Node)`, 0.6,
 		"a request that has queued is served if its own attempt outlasts the stall"},
+	{`URL/long stall/TryAcquire/300`, `-(success|Acquire|Node)`, 0,
+		"the first failure is passed on to the queue, so fewer tries happen to outlast the stall"},
 	{`.*/below timeout/.*/300`, `\+success|-(ErrNoQuorum|DeadlineExceeded|failed \w+)`, 0,
 		"a call that has waited for a full pipeline gets more time"},
 	{`URL/short stall/(Do, fault during|Extend|Verify|Close)/300`, `-failed Extend`, 0,

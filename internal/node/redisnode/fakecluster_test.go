@@ -43,6 +43,7 @@ type fakeCluster struct {
 	refusing, hung string // a shard, or ""
 	react          func(shard string, kind node.Kind) (delay time.Duration, reply string)
 	dialDelay      time.Duration
+	loadDelay      time.Duration // of the map
 	ran            []node.Kind
 	loads          int            // of the map
 	conns          map[string]int // that are open, by shard
@@ -111,6 +112,9 @@ func (f *fakeCluster) wantRan(t *testing.T, want ...node.Kind) {
 }
 
 func (f *fakeCluster) loadSlots(context.Context) ([]redis.ClusterSlot, error) {
+	var delay time.Duration
+	f.update(func() { delay = f.loadDelay })
+	time.Sleep(delay)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.loads++

@@ -139,6 +139,22 @@ func TestRouter_UnsentCallsFollowNewMap(t *testing.T) {
 	}
 }
 
+// go-redis may ask the dead server for the map first. The map then arrives only after the login has failed.
+func TestRouter_FailedLoginWaitsBrieflyForNewMap(t *testing.T) {
+	const refusedDials = (defaultDials - 1) * defaultDialPause
+	for name, open := range transports {
+		for delay, want := range map[time.Duration]node.Verdict{refusedDials: node.Granted, 2 * fakeTimeout: node.Unknown} {
+			runFakeCluster(t, name+"/"+delay.String(), open, func(t *testing.T, f *fakeCluster) {
+				time.Sleep(defaultIdleTime + time.Minute) // so that no connection is left
+				f.update(func() { f.owner, f.refusing, f.loadDelay = newShard, oldShard, delay })
+				if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); v.Verdict != want {
+					t.Errorf("got %+v, want the verdict %v", v, want)
+				}
+			})
+		}
+	}
+}
+
 func TestRouter_ClosesConnectionToFormerShard(t *testing.T) {
 	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
 		f.learnOfMove()

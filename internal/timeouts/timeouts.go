@@ -33,6 +33,8 @@ const (
 	Connect = LongRound - Round/2
 	// Login allows one node timeout for each step. The login goes on after its calls have failed, to serve later ones.
 	Login = 8 * Round
+	// NextAddress is the longest wait before another address of a name is dialed, so that several fit in one dial timeout.
+	NextAddress = Round / 5
 	// ScanDial is what a scan allows for discovery, connecting and TLS.
 	ScanDial = 4 * Round
 	// ScriptReload is how long commands carry their source after NOSCRIPT: until the rounds in flight were repeated.
@@ -59,7 +61,15 @@ const (
 	IdleShard = LateReply
 	// WrappedRenewal is the target for a renewal through a user's client, where it first waits for the pipeline in flight.
 	WrappedRenewal = 2 * Round
+	// PendingRelease is how long later acquires are expected to overtake a release. Through go-redis, it can wait for
+	// the pipeline in flight, for a login, and for its own pipeline.
+	PendingRelease = LateReply + Connect + LateReply
+	// ShortHandshake limits a TLS handshake while another server could supply the slot map. TLS 1.2 takes two round trips.
+	ShortHandshake = 2 * Round
 )
+
+// LongHandshake returns the limit for all other TLS handshakes with a cluster. It is at least go-redis's default.
+func LongHandshake(nodeTimeout time.Duration) time.Duration { return max(5*time.Second, nodeTimeout) }
 
 // Backpressure.
 const (

@@ -15,6 +15,7 @@ func TestMultiples_KeepTheirOrder(t *testing.T) {
 		"a login outlasts the calls that wait for it":         Login > Connect,
 		"a map arrives in time if one hung server was asked":  SlowLogin+Round < Round+SlotMap && Round+SlotMap < Connect,
 		"a try outlasts a rival that waits for a slow master": Split > Round,
+		"a map arrives in time if one TLS handshake hangs":    SlowLogin+ShortHandshake < Connect,
 		"a card leaves Close the time for a release":          LastCard+Round <= Close,
 	} {
 		if !holds {

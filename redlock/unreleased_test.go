@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -75,4 +76,53 @@ func TestResume_NamesHolderAfterFailedRelease(t *testing.T) {
 		locktest.WantErr(t, err, redlock.ErrHeld, redlock.ErrUndecided)
 		time.Sleep(ttl)
 	})
+}
+
+// On a cluster, an acquire can take another connection than the release before it, and arrive first.
+func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
+	type scenario func(ctx context.Context, c *locktest.Client, lock redlock.Locker)
+	delayReleases := func(c *locktest.Client, timeouts time.Duration) {
+		c.Inject(locktest.Only(node.Release, locktest.Latency(timeouts*locktest.NodeTimeout)))
+	}
+	loseFirstReplies := func(c *locktest.Client, isRepeated bool) {
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, Reused: isRepeated} })
+		time.AfterFunc(ms, func() { delayReleases(c, 1) })
+	}
+	for name, leaveLock := range map[string]scenario{
+		"second attempt": func(_ context.Context, c *locktest.Client, _ redlock.Locker) { loseFirstReplies(c, true) },
+		"outage": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
+			loseFirstReplies(c, false)
+			_, _ = lock.TryAcquire(ctx)
+		},
+		"deadline": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
+			loseFirstReplies(c, false)
+			ctx, cancel := context.WithTimeout(ctx, 10*ms)
+			defer cancel()
+			_, _ = lock.TryAcquire(ctx)
+		},
+		"release timeout": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
+			delayReleases(c, 2)
+			_, _ = redlock.TryDo(ctx, lock, locktest.Noop)
+		},
+		"lost lease": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
+			delayReleases(c, 1)
+			_, _ = lock.TryAcquire(ctx)
+			time.Sleep(time.Second + ms)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, n := range locktest.Size([]int{1, 2, 3, 5}, []int{1, 3}) {
+				locktest.RunMainKinds(t, n, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+					c := cl.Client()
+					lock := newLock(c.Client, redlock.WithMaxHold(time.Second))
+					locktest.WantTry(t, lock, nil) // ends the quarantine of new masters
+					leaveLock(t.Context(), c, lock)
+					if ran, err := redlock.TryDo(t.Context(), lock, locktest.Noop); !ran {
+						t.Errorf("the function has not run; error: %v", err)
+					}
+					time.Sleep(ttl)
+				})
+			}
+		})
+	}
 }

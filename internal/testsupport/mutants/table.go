@@ -28,5 +28,6 @@ var (
 	edgeCases      = test(memnode, "TestConformance_EdgeCases")
 	batchScripts   = test(memnode, "TestBatch_.*")
 	redirectOrder  = test(redisnode, "TestRouter_ReleaseNeverOvertakesRedirectedAcquire")
+	pendingRelease = test(redlock, "TestTryDo_DoesNotSkipWhileReleaseIsPending")
 	batchTransport = test(redisnode, "TestBatch_.*")
 )

@@ -2,9 +2,11 @@ package redisnode
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http/httptrace"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,4 +46,92 @@ func TestDial_HungDialDoesNotDelayFailover(t *testing.T) {
 		time.AfterFunc(nodeTimeout, func() { s.dialDelay.Store(0) })
 		wantReply(t, s.open(t, redis.Options{Addr: FailoverAddr}), nodeTimeout+FailoverLag)
 	})
+}
+
+// dialByName returns a dial function for a host name with the given addresses. As in package net, the name itself
+// leads to the first. Only alive accepts connections, and refusing refuses them. Dials to other addresses hang.
+func dialByName(hosts ...string) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, _, addr string) (net.Conn, error) {
+		host, _, _ := net.SplitHostPort(addr)
+		if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+			var found httptrace.DNSDoneInfo
+			for _, h := range hosts {
+				found.Addrs = append(found.Addrs, net.IPAddr{IP: net.ParseIP(h)})
+			}
+			trace.DNSDone(found)
+		}
+		if net.ParseIP(host) == nil {
+			host = hosts[0]
+		}
+		switch host {
+		case alive:
+			conn, _ := net.Pipe()
+			return conn, nil
+		case refusing:
+			return nil, syscall.ECONNREFUSED
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+}
+
+const alive, refusing, vanished = "2001:db8::1", "192.0.2.2", "192.0.2.3"
+
+// clusterDialers returns the dialer of a shard's dedicated connection, and the hook that dials for go-redis.
+func clusterDialers(t *testing.T, opt *redis.ClusterOptions, timeout time.Duration) (*dialer, *poolHook) {
+	config := &clusterConfig{opt: *opt, timeout: timeout}
+	server := redis.NewClient(&redis.Options{Addr: "192.0.2.1:1", TLSConfig: opt.TLSConfig})
+	t.Cleanup(func() { _ = server.Close() })
+	cluster := &Node{registry: new(ServerRegistry)}
+	shard := config.newShardNode(cluster, server)
+	t.Cleanup(func() { _ = shard.loginClient.Close() })
+	return shard.dialer, &poolHook{config: config, cluster: cluster, server: server}
+}
+
+func TestDial_OnlyClusterTriesOtherAddresses(t *testing.T) {
+	for _, timeout := range []time.Duration{redialDelay / 2, nodeTimeout} {
+		for _, hosts := range [][]string{{vanished, alive}, {vanished, refusing, alive}, {vanished, vanished, vanished, alive}} {
+			synctest.Test(t, func(t *testing.T) {
+				shard, pool := clusterDialers(t, &redis.ClusterOptions{}, timeout)
+				for name, d := range map[string]*dialer{"shard": shard, "pool": pool.nextDialer(), "server": newDialer(&redis.Options{}, timeout)} {
+					d.addr, d.dial = "redis.test:1", dialByName(hosts...)
+					if _, err := d.open(t.Context()); (err != nil) != (name == "server") {
+						t.Errorf("%s at %v, within %v: got %v", name, hosts, timeout, err)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestDial_LimitsHandshakeWithCluster(t *testing.T) {
+	const short, long = 2 * nodeTimeout, 5 * time.Second
+	type limits struct{ shard, first, second, withMap time.Duration }
+	for name, tt := range map[string]struct {
+		seeds       int
+		dialTimeout time.Duration
+		want        limits
+	}{
+		"one seed":     {1, 0, limits{long, long, long, short}},
+		"two seeds":    {2, 0, limits{long, short, long, short}},
+		"dial_timeout": {2, time.Minute, limits{time.Minute, time.Minute, time.Minute, time.Minute}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			limitOf := func(d *dialer) time.Duration {
+				d.addr, d.dial = "redis.test:1", dialByName(alive) // which never replies
+				began := time.Now()
+				_, _ = d.open(t.Context())
+				return time.Since(began)
+			}
+			shard, pool := clusterDialers(t, &redis.ClusterOptions{
+				Addrs: make([]string, tt.seeds), DialTimeout: tt.dialTimeout, TLSConfig: &tls.Config{InsecureSkipVerify: true},
+			}, nodeTimeout)
+			got := limits{shard: limitOf(shard), first: limitOf(pool.nextDialer()), second: limitOf(pool.nextDialer())}
+			pool.cluster.hasSlotMap.Store(true)
+			got.withMap = limitOf(pool.nextDialer())
+			if got != tt.want {
+				t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
+			}
+		})
+	}
 }

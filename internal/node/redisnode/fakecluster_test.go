@@ -27,6 +27,7 @@ const (
 	replyMoved    = "-MOVED 1 " + newShard
 	replyAsk      = "-ASK 1 " + newShard
 	replyTryAgain = "-TRYAGAIN Multiple keys request during rehashing of slot"
+	replyRemoved  = "-CLUSTERDOWN Hash slot not served"
 	replyGranted  = ":1"
 	replyLost     = "the connection is closed instead"
 
@@ -39,7 +40,7 @@ type fakeCluster struct {
 	servedNode
 
 	mu             sync.Mutex
-	owner          string // of all slots, according to the map
+	owner          string // of all slots, according to the map; "" for an empty map
 	refusing, hung string // a shard, or ""
 	react          func(shard string, kind node.Kind) (delay time.Duration, reply string)
 	dialDelay      time.Duration
@@ -72,15 +73,19 @@ func runFakeCluster(t *testing.T, name string, open transport, test func(t *test
 			t.Cleanup(func() { time.Sleep(time.Hour) }) // for the goroutines of go-redis
 			f := &fakeCluster{owner: oldShard, conns: map[string]int{}}
 			f.react = func(string, node.Kind) (time.Duration, string) { return 0, replyGranted }
-			f.servedNode = serve(t, open(&redis.ClusterOptions{
-				Dialer: f.dial, ClusterSlots: f.loadSlots, ClusterStateReloadInterval: time.Hour, ReadTimeout: fakeTimeout, Protocol: 2,
-			}))
+			f.servedNode = serve(t, open(f.options()))
 			if err := verify(f); err != nil {
 				t.Fatal(err)
 			}
 			test(t, f)
 		})
 	})
+}
+
+func (f *fakeCluster) options() *redis.ClusterOptions {
+	return &redis.ClusterOptions{
+		Dialer: f.dial, ClusterSlots: f.loadSlots, ClusterStateReloadInterval: time.Hour, ReadTimeout: fakeTimeout, Protocol: 2,
+	}
 }
 
 func (f *fakeCluster) update(change func()) {
@@ -118,6 +123,9 @@ func (f *fakeCluster) loadSlots(context.Context) ([]redis.ClusterSlot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.loads++
+	if f.owner == "" {
+		return nil, nil
+	}
 	return []redis.ClusterSlot{{End: hashSlots - 1, Nodes: []redis.ClusterNode{{Addr: f.owner}}}}, nil
 }
 

@@ -187,3 +187,45 @@ func TestRouter_BoundsReloadsDuringMigration(t *testing.T) {
 		})
 	}
 }
+
+// removeOldShard leaves the old shard running outside the cluster, as redis-cli --cluster del-node does.
+func (f *fakeCluster) removeOldShard() {
+	f.update(func() { f.owner = newShard })
+	f.setReaction(func(shard string, _ node.Kind) (time.Duration, string) {
+		return 0, map[string]string{oldShard: replyRemoved, newShard: replyGranted}[shard]
+	})
+}
+
+// wantRecovery checks that at most one more call fails.
+func wantRecovery(t *testing.T, n node.Node) {
+	t.Helper()
+	_ = verify(n)
+	time.Sleep(fakeTimeout)
+	wantReply(t, n, moment)
+}
+
+func TestRouter_LeavesRemovedShard(t *testing.T) {
+	for name, open := range transports {
+		runFakeCluster(t, name, open, func(t *testing.T, f *fakeCluster) {
+			f.removeOldShard()
+			wantRecovery(t, f)
+		})
+	}
+}
+
+// A removed server sends an empty map, which go-redis accepts.
+func TestRouter_ReplacesEmptyMap(t *testing.T) {
+	for name, open := range transports {
+		runFakeCluster(t, name, open, func(t *testing.T, f *fakeCluster) {
+			newcomer := serve(t, open(f.options()))
+			f.update(func() { f.owner = "" })
+			for _, n := range []*Node{f.Node, newcomer.Node} {
+				cluster, _ := n.client.(clusterClient)
+				_, _ = reloadMasters(t.Context(), cluster)
+			}
+			f.removeOldShard()
+			wantRecovery(t, f)
+			wantRecovery(t, newcomer)
+		})
+	}
+}

@@ -224,3 +224,63 @@ func TestMiddleware_PassesOnWriterOfFramework(t *testing.T) {
 		}
 	}
 }
+
+// loggingWriter is the writer of an access logger, whose status can start at 200.
+type loggingWriter struct {
+	*httptest.ResponseRecorder
+	status int
+}
+
+func (w *loggingWriter) Status() int { return w.status }
+
+func (w *loggingWriter) BytesWritten() int { return w.Body.Len() }
+
+func (w *loggingWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseRecorder.WriteHeader(status)
+}
+
+// loseBehindLogger returns the response of loseAfter through a loggingWriter with the given status.
+func loseBehindLogger(t *testing.T, status int, work func(http.ResponseWriter)) *http.Response {
+	w := &loggingWriter{httptest.NewRecorder(), status}
+	if status != http.StatusOK {
+		w.WriteHeader(status)
+	}
+	loseAfter(t, work).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody))
+	return w.Result()
+}
+
+func TestMiddleware_WriterWithInitialStatus(t *testing.T) {
+	type writer = http.ResponseWriter
+	for name, tt := range map[string]struct {
+		work            func(writer)
+		initial, status int
+		body            string
+	}{
+		"nothing":      {func(writer) {}, 200, 503, ""},
+		"OK":           {func(w writer) { w.WriteHeader(http.StatusOK) }, 200, 200, ""},
+		"Created":      {func(w writer) { w.WriteHeader(http.StatusCreated) }, 200, 201, ""},
+		"Write":        {func(w writer) { _, _ = w.Write([]byte("paid")) }, 200, 200, "paid"},
+		"Flush":        {func(w writer) { _ = http.NewResponseController(w).Flush() }, 200, 200, ""},
+		"sent earlier": {func(writer) {}, 202, 202, ""},
+	} {
+		t.Run(name, func(t *testing.T) { wantResponse(t, loseBehindLogger(t, tt.initial, tt.work), tt.status, tt.body) })
+	}
+}
+
+func TestMiddleware_KeepsOnlyTrailersBehindLogger(t *testing.T) {
+	for _, streams := range []bool{true, false} {
+		resp := loseBehindLogger(t, http.StatusOK, func(w http.ResponseWriter) {
+			w.Header().Set("Trailer", "Grpc-Message, grpc-status")
+			if streams {
+				_ = http.NewResponseController(w).Flush()
+			}
+			for _, key := range []string{"Grpc-Status", http.TrailerPrefix + "Undeclared", "Age"} {
+				w.Header().Set(key, "1")
+			}
+		})
+		if resp.Header.Get("Age") != "" || streams && len(resp.Trailer) != 2 {
+			t.Errorf("header %v, trailer %v", resp.Header, resp.Trailer)
+		}
+	}
+}

@@ -83,6 +83,9 @@ func (o *listOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 	for i := range found {
 		locks[i] = lockStatus{kind: string(found[i].Kind), Status: &found[i].Status}
 	}
+	if err != nil {
+		markUnknown(locks)
+	}
 	return errors.Join(writeLocks(stdout, locks, o.asJSON, o.Prefix), err)
 }
 

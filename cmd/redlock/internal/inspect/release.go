@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,6 +119,7 @@ func (h heldLock) String() string {
 	if h.TTL >= 0 {
 		ttl = "another " + cli.FormatDuration(h.TTL)
 	}
+	h.Label = cmp.Or(h.Label, "A client without a label")
 	return fmt.Sprintf("%s holds the %s %q on %d of %d masters. It %shas %s.",
 		formatHolder(h.Holder), h.lock.kind, h.lock.Name, h.Nodes, len(h.lock.Nodes), age, ttl)
 }

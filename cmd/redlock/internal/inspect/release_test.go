@@ -80,5 +80,5 @@ func TestRelease_ForeignLockWithoutTTL(t *testing.T) {
 	for _, s := range servers {
 		s.DB.Set(t.Context(), "lock:job", "foreign", 0)
 	}
-	sh.Expect(0, `on 3 of 3 masters\. It has no expiry\.\nThe lock is released`, "release", "--yes", "job")
+	sh.Expect(0, `^A client without a label holds .* on 3 of 3 masters\. It has no expiry\.\nThe lock is released`, "release", "--yes", "job")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
 	"github.com/redquorum/locks/cmd/redlock/internal/inspect"
 	"github.com/redquorum/locks/internal/env"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -128,4 +129,31 @@ func TestStatus_AcceptsCommaInName(t *testing.T) {
 		endpoint[0].DB.Set(t.Context(), "lock:tile:52.5,13.4", "holder", 0)
 		sh.Expect(0, `lock is released`, "release", "--yes", "tile:52.5,13.4")
 	}
+}
+
+func TestStatus_CallsNoLockFreeWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	servers, _ := sh.StartMasters()
+	servers[0].Kill()
+	sh.Expect(0, `job mutex free `, "status", "job")
+	servers[1].Kill()
+	sh.Expect(cli.ExitNoQuorum, `job mutex unknown `, "status", "job")
+	sh.Expect(cli.ExitNoQuorum, `"state": "unknown"`, "status", "--json", "job")
+}
+
+// A lock with waiters is listed even if it has no holder. The master's clock is stopped, so the ticket cannot expire.
+func TestList_CallsNoLockFreeWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	server, _ := redistest.StartStill(t, time.Now())
+	server.DB.Set(t.Context(), "lock:other", "foreign", 0)
+	client := locktest.Open(t, []*redistest.Server{server})
+	go func() { _, _ = client.Group([]string{"job", "other"}, redlock.WithFair(true)).Acquire(t.Context()) }()
+	redistest.Eventually(t, "the group waits", func() bool {
+		status, err := client.Mutex("job").Inspect(t.Context())
+		return err == nil && status.Waiting > 0
+	})
+	sh.Expect(0, `job mutex free `, "list", "--node", server.Addr)
+	sh.Expect(cli.ExitNoQuorum, `job mutex unknown `, "list", "--node", server.Addr, "--node", "127.0.0.1:"+redistest.FreePort(t))
 }

@@ -24,11 +24,13 @@ type Survey struct {
 	WantsGuard bool // the settings turn the restart guard on
 	mayGuard   bool // they do not turn it off
 	Unused     bool // they turn it on for a single master, on which no client has used it
+	hasCluster bool // they have a cluster URL
 }
 
 // Survey probes the masters. It shows quarantines only if they stop somebody: this command, or the clients.
 func (c *Config) Survey(ctx context.Context, client *redlock.Client) *Survey {
 	s := &Survey{WantsGuard: c.WantsRestartGuard(), mayGuard: c.RestartGuard != env.Off}
+	s.hasCluster = slices.ContainsFunc(c.Endpoints, func(m env.Master) bool { return m.Cluster != nil })
 	s.Nodes, s.Servers, s.Err = bridge.Redlock.Probe(ctx, client)
 	s.Clients = sync.OnceValue(func() []*roster.Entry { return bridge.Redlock.Roster(ctx, client, s.Nodes) })
 	switch {
@@ -108,5 +110,5 @@ func (s *Survey) Outage() error {
 
 // IsSlotted reports whether a master checks hash slots, which turns the restart guard off for all of them.
 func (s *Survey) IsSlotted() bool {
-	return slices.ContainsFunc(s.Nodes, func(h redlock.NodeHealth) bool { return h.Slotted })
+	return s.hasCluster || slices.ContainsFunc(s.Nodes, func(h redlock.NodeHealth) bool { return h.Slotted })
 }

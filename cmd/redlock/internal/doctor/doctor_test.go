@@ -3,6 +3,7 @@
 package doctor_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -139,4 +140,25 @@ func TestDoctor_AgreesWithRunOnEveryTopology(t *testing.T) {
 	sh.Setenv(env.Nodes, endpoint[0].Addr)
 	endpoint[0].DB.Set(t.Context(), "lock:stuck", "holder", 0)
 	sh.Expect(0, "lock is released", "release", "--yes", "stuck")
+}
+
+func TestDoctor_OffersRestartGuardOnlyWhereItWorks(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	shards, _ := redistest.StartCluster(t, 1)
+	offer := regexp.MustCompile(`(?i)restart.guard.on`)
+	expect := func(address string, isOffered bool, code int, args ...string) {
+		t.Helper()
+		sh.Setenv(env.Nodes, address)
+		if out := sh.Expect(code, "", args...); offer.MatchString(out) != isOffered {
+			t.Errorf("%v on %s:\n%s", args, address, out)
+		}
+	}
+	cluster := "redis+cluster://" + shards[0].Addr
+	for address, isOffered := range map[string]bool{redistest.Start(t, 1)[0].Addr: true, shards[0].Addr: false, cluster: false} {
+		expect(address, isOffered, doctor.ExitWarnings, "doctor")
+		expect(address, isOffered, 0, "doctor", "--wait", "1m")
+	}
+	shards[0].Kill()
+	expect(cluster, false, doctor.ExitFailures, "doctor")
 }

@@ -167,9 +167,16 @@ func warningRules(s *survey) []masterRule {
 			severity:    warning,
 			problem:     "writes no append-only file",
 			consequence: "It loses its locks on restart, and without the restart guard it can then grant them again.",
-			advice:      "Run CONFIG SET appendonly yes, or turn the restart guard on.",
+			advice:      persistenceAdvice(s),
 		}, func(h redlock.NodeHealth) bool { return isVolatile(h) && !s.IsProtected() }},
 	}
+}
+
+func persistenceAdvice(s *survey) string {
+	if s.IsSlotted() { // the restart guard cannot work
+		return "Run CONFIG SET appendonly yes on each of its servers."
+	}
+	return "Run CONFIG SET appendonly yes, or turn the restart guard on."
 }
 
 // hasFault returns a test for a master that has replied with one of the faults.

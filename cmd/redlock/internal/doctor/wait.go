@@ -28,12 +28,17 @@ func (o *options) awaitVoting(ctx context.Context, out io.Writer, progress *prog
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	if o.RestartGuard == env.Auto && !o.WantsRestartGuard() {
-		defer fmt.Fprintln(out, noGuardNote)
-	}
 	ctx, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()
-	return o.pollVoting(ctx, out, progress, func() ([]leftover, error) { return o.checkVoting(ctx, client) })
+	var last *cli.Survey
+	err = o.pollVoting(ctx, out, progress, func() ([]leftover, error) {
+		last = o.Survey(ctx, client)
+		return o.checkVoting(ctx, client, last)
+	})
+	if o.RestartGuard == env.Auto && !last.WantsGuard && !last.IsSlotted() {
+		fmt.Fprintln(out, noGuardNote)
+	}
+	return err
 }
 
 // pollVoting repeats check until it finds no problem, it finds the same leftover twice, or ctx is done.
@@ -87,8 +92,7 @@ func (o *options) openWaitClient() (*redlock.Client, error) {
 }
 
 // checkVoting returns the leftover locks if all masters vote, and otherwise the problem of the first that does not.
-func (o *options) checkVoting(ctx context.Context, client *redlock.Client) ([]leftover, error) {
-	s := o.Survey(ctx, client)
+func (o *options) checkVoting(ctx context.Context, client *redlock.Client, s *cli.Survey) ([]leftover, error) {
 	if s.Nodes == nil {
 		return nil, errors.New("no master has answered")
 	}

@@ -2,6 +2,7 @@ package redisnode
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -113,4 +114,13 @@ func TestOpenCluster_RedialsAddressThatHasMoved(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOpenCluster_ClosesItsClient(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		_ = f.Close()
+		if err := f.client.Ping(t.Context()).Err(); !errors.Is(err, redis.ErrClosed) {
+			t.Errorf("got %v, want %v", err, redis.ErrClosed)
+		}
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
@@ -227,5 +229,49 @@ func TestRouter_ReplacesEmptyMap(t *testing.T) {
 			wantRecovery(t, f)
 			wantRecovery(t, newcomer)
 		})
+	}
+}
+
+// Without a reload, every call would take the slow path of a redirect.
+func TestRouter_ReloadsMapAfterMoved(t *testing.T) {
+	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
+		f.update(func() { f.owner = newShard })
+		f.redirectAcquire(replyMoved, moment, 0, replyGranted)
+		before := f.ShardOf("x")
+		f.Put(call(nil, node.Acquire, "x", "a"))
+		f.Put(call(nil, node.Release, "x", "a")) // so the acquire is not redirected, and go-redis sees no MOVED
+		time.Sleep(fakeTimeout)
+		if f.ShardOf("x") == before {
+			t.Error("the map still names the old shard")
+		}
+	})
+}
+
+func TestRouter_ForgetsAnsweredHolders(t *testing.T) {
+	var r *router
+	open := func(opt *redis.ClusterOptions) *Node {
+		n := wrapped(opt)
+		cluster, _ := n.client.(clusterClient)
+		r = newRouter(n, cluster, wrapShard)
+		n.run = r.run
+		return n
+	}
+	runFakeCluster(t, "wrapped", open, func(t *testing.T, f *fakeCluster) {
+		for _, holder := range []string{"a", "b", "c"} {
+			nodetest.Ask(f, op(node.Acquire, "x", holder))
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if len(r.order) > 1 {
+			t.Errorf("%d holders are remembered", len(r.order))
+		}
+	})
+}
+
+func TestHolderOrder_ReleaseFollowsRepair(t *testing.T) {
+	order, before, after := holderOrder{}, new(sendQueue), new(sendQueue)
+	order.queueFor(call(nil, node.Repair, "x", "a"), before)
+	if order.queueFor(call(nil, node.Release, "x", "a"), after) != before {
+		t.Error("the release can overtake the repair")
 	}
 }

@@ -63,7 +63,8 @@ func MoveSlot(tb testing.TB, key string, from, to *Server) {
 	to.run(tb, "cluster", "setslot", slot, "importing", from.DB.ClusterMyID(ctx).Val())
 	from.run(tb, "cluster", "setslot", slot, "migrating", target)
 	Eventually(tb, "the slot is empty", func() bool {
-		keys := from.DB.ClusterGetKeysInSlot(ctx, slot, 1).Val()
+		step := 1 + from.DB.ClusterCountKeysInSlot(ctx, slot).Val()/32 // or the pauses would add up to a TTL in a large slot
+		keys := from.DB.ClusterGetKeysInSlot(ctx, slot, int(step)).Val()
 		for _, key := range keys {
 			from.run(tb, "migrate", host, port, key, 0, waitTimeout.Milliseconds())
 		}
@@ -90,16 +91,31 @@ func epochOf(ctx context.Context, s *Server, id string) string {
 // FailOver makes successor a replica of master, and then promotes it without a loss of data.
 func FailOver(tb testing.TB, master, successor *Server) {
 	tb.Helper()
-	reports := func(s *Server, state string) func() bool {
-		return func() bool { return strings.Contains(s.DB.Info(tb.Context(), "replication").Val(), state) }
-	}
-	successor.run(tb, "cluster", "replicate", master.DB.ClusterMyID(tb.Context()).Val())
-	Eventually(tb, "the replica is in sync", reports(successor, "master_link_status:up"))
+	Replicate(tb, master, successor)
+	Promote(tb, master, successor)
+}
+
+// Replicate makes a member without slots a replica of master, and waits until it is in sync.
+func Replicate(tb testing.TB, master, replica *Server) {
+	tb.Helper()
+	replica.run(tb, "cluster", "replicate", master.DB.ClusterMyID(tb.Context()).Val())
+	replica.AwaitReplication(tb, "master_link_status:up")
 	Eventually(tb, "the master knows its replica", func() bool {
 		return strings.Contains(master.DB.ClusterNodes(tb.Context()).Val(), "slave "+master.DB.ClusterMyID(tb.Context()).Val())
 	})
-	successor.run(tb, "cluster", "failover")
-	Eventually(tb, "the master has stepped down", reports(master, "role:slave"))
+}
+
+// Promote swaps the roles of master and its replica without a loss of data.
+func Promote(tb testing.TB, master, replica *Server) {
+	tb.Helper()
+	replica.run(tb, "cluster", "failover")
+	master.AwaitReplication(tb, "role:slave")
+}
+
+// AwaitReplication waits until the server's INFO REPLICATION contains state.
+func (s *Server) AwaitReplication(tb testing.TB, state string) {
+	tb.Helper()
+	Eventually(tb, s.Addr+" reports "+state, func() bool { return strings.Contains(s.DB.Info(tb.Context(), "replication").Val(), state) })
 }
 
 func (s *Server) run(tb testing.TB, command ...any) {

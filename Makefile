@@ -33,6 +33,7 @@ AFTER ?= .
 PAUSES ?= 15s,60s
 GOREDIS ?= latest
 SERVERS ?= redis-server@6.2 redis-server@8.8 valkey-server@9.1
+PARTS := long compat-all traffic manual upkeep servers go-redis costs mutants sim soak fuzz snapshot
 
 # Tools are pinned, and installed on first use as .bin/tools/PACKAGE@VERSION.
 ACTIONLINT := .bin/tools/github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
@@ -55,6 +56,7 @@ $(CHECKS): export GOFLAGS := $(CHECK_GOFLAGS)
 $(CHECKS) cross: export GOGC ?= 400
 
 GOTEST := go test -vet=off -shuffle=on -p=4 -parallel=4 -timeout 30m
+UPKEEP := -v -parallel=2 -timeout 30m -tags upkeep ./internal/testsupport/upkeep
 
 MODULE := github.com/redquorum/locks
 NESTED_MODULES := $(patsubst %/go.mod,%,$(wildcard */go.mod))
@@ -120,8 +122,17 @@ traffic: $(BEFORE) $(AFTER) ## Compare random traffic and faults with the last r
 		-run TestTraffic -rows '$(ROWS)' -before '$(abspath $(BEFORE))' -after '$(abspath $(AFTER))'
 
 .PHONY: nightly
-nightly: ## Run the long checks: long, compat-all, traffic, manual, servers, go-redis, costs, mutants, sim, soak, fuzz and snapshot
-	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 long compat-all traffic manual servers go-redis costs mutants sim soak fuzz snapshot
+nightly: ## Run the long checks, which take several hours (PARTS='sim fuzz')
+	@REDLOCK_REQUIRE_REDIS=1 $(MAKE) --keep-going --jobs=1 $(PARTS)
+
+# The nightly workflow runs one job for each.
+.PHONY: nightly-parts
+nightly-parts: ## List the long checks
+	@echo $(PARTS)
+
+.PHONY: upkeep
+upkeep: ## Use every kind of lock while an operator works on a real cluster (REDLOCK_SEED repeats the actions)
+	@REDLOCK_REQUIRE_REDIS=1 REDLOCK_SEED=$${REDLOCK_SEED:-random} go test -vet=off -count=1 $(UPKEEP) $(TESTFLAGS)
 
 .PHONY: long
 long: ## Run the library's tests at full size, on every primitive
@@ -240,6 +251,7 @@ go-redis: ## Test the transport, clusters and Sentinels with the newest go-redis
 	}
 	upgraded ./internal/node/redisnode
 	upgraded ./redlock -run 'Cluster|Sentinel'
+	REDLOCK_SEED=$${REDLOCK_SEED:-random} upgraded $(UPKEEP)
 	cd integration
 	upgraded ./faults -parallel=4
 

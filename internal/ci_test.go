@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,8 @@ const stubbed = `apt-get docker dockerd gcc git go ip iptables mariadbd nproc pr
 func TestCI_PassesOnlyAfterLastStep(t *testing.T) {
 	for _, tt := range []struct{ name, suite, make, want string }{
 		{"success", "change", "true", "passed"},
-		{"nightly success", "nightly", "true", "passed"},
+		{"nightly success", "nightly", `[ "$*" = nightly ]`, "passed"},
+		{"failure of one part", "nightly sim", `[ "$*" != "nightly PARTS=sim" ]`, "FAILED in sim (exit 1)"},
 		{"failure", "change", `[ "$1" != test ]`, "FAILED in test (exit 1)"},
 		{"failure in the background", "change", `[ "$1" != lint ]`, "FAILED in lint, cross and model (exit 1)"},
 		{"terminated", "change", `[ "$1" != test ] || kill -TERM $PPID`, "INTERRUPTED in test"},
@@ -34,12 +36,28 @@ func TestCI_PassesOnlyAfterLastStep(t *testing.T) {
 				stub(name, "true")
 			}
 			stub("make", tt.make)
-			cmd := exec.CommandContext(t.Context(), "bash", "../.ci/run", tt.suite)
+			cmd := exec.CommandContext(t.Context(), "bash", strings.Fields("../.ci/run "+tt.suite)...)
 			cmd.Env = append(os.Environ(), "PATH="+stubs+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
 			if !strings.HasSuffix(string(out), "in all: "+tt.want+"\n") || (err == nil) != (tt.want == "passed") {
 				t.Errorf("error %v, want %q:\n%s", err, tt.want, out)
 			}
 		})
+	}
+}
+
+// By default, a hosted runner gets only one commit, and so no past release and no earlier tag.
+func TestWorkflows_FetchHistory(t *testing.T) {
+	jobHeading := regexp.MustCompile(`(?m)^  [\w-]+:$`)
+	for _, name := range []string{"ci", "nightly", "release"} {
+		text, err := os.ReadFile("../.github/workflows/" + name + ".yml")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, job := range jobHeading.Split(string(text), -1) {
+			if strings.Contains(job, ".ci/") && !strings.Contains(job, "fetch-depth: 0") {
+				t.Errorf("a job of %s.yml has no history:%s", name, job)
+			}
+		}
 	}
 }

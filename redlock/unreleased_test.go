@@ -42,7 +42,7 @@ func TestTryDo_DoesNotSkipAfterFailedRollback(t *testing.T) {
 		c := cl.Client()
 		c.Inject(func(*node.Op) locktest.Fault {
 			failReleases(c, locktest.NodeTimeout+10*ms)
-			return locktest.Fault{DropReply: true, Reused: true}
+			return locktest.Fault{DropReply: true, AllowRetry: true}
 		})
 		if ran, err := redlock.TryDo(t.Context(), newLock(c.Client), locktest.Noop); !ran || err != nil {
 			t.Errorf("ran %v, %v", ran, err)
@@ -85,7 +85,7 @@ func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 		c.Inject(locktest.Only(node.Release, locktest.Latency(timeouts*locktest.NodeTimeout)))
 	}
 	loseFirstReplies := func(c *locktest.Client, isRepeated bool) {
-		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, Reused: isRepeated} })
+		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, AllowRetry: isRepeated} })
 		time.AfterFunc(ms, func() { delayReleases(c, 1) })
 	}
 	for name, leaveLock := range map[string]scenario{

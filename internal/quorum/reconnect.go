@@ -22,7 +22,7 @@ func (e *Engine) reconnect(res Result) (stale bool) {
 		return false
 	}
 	for i := range res.calls {
-		if n, ok := e.nodes[i].(node.Reconnector); ok && res.calls[i].MayBeStale() {
+		if n, ok := e.nodes[i].(node.Reconnector); ok && res.calls[i].MayRetry() {
 			n.Reconnect()
 			stale = true
 		}

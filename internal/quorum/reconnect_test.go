@@ -28,7 +28,7 @@ func (n *backingOffNode) Put(c *node.Call) {
 		n.Node.Put(c)
 		return
 	}
-	c.MarkReused()
+	c.AllowRetry()
 	c.Answer(node.NotSent(io.EOF))
 }
 

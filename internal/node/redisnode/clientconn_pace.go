@@ -14,9 +14,10 @@ const (
 	steadyJitter = 4
 )
 
-// observePipeline halves the next pipeline of a wrapped client if this one has taken a whole node timeout.
+// observePipeline halves the next pipeline of a clientConn if this one has taken a whole node timeout. That concerns a
+// wrapped client, and the redirected calls of a cluster URL.
 //
-// Such a client sends one pipeline at a time, and returns its replies together. An extension therefore waits for the
+// A clientConn sends one pipeline at a time, and returns its replies together. An extension therefore waits for the
 // pipeline in flight and for all of its own, which under overload can take longer than its lease has left.
 //
 // A steady delay is taken for latency, under which smaller pipelines would only serve fewer calls.
@@ -40,7 +41,7 @@ func (q *sendQueue) preparePipeline() int {
 		return maxInflight
 	}
 	room := maxInflight - q.pipelineLimit // or many extensions would starve the other calls
-	extensions := q.dequeueFunc(func(c *node.Call) bool {
+	extensions := q.takeFunc(func(c *node.Call) bool {
 		if c.Op.Kind != node.Extend {
 			return false
 		}

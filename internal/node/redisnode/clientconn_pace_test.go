@@ -36,7 +36,7 @@ func TestPreparePipeline_LimitsOnlyAfterSlowPipeline(t *testing.T) {
 		}
 		q.observePipeline(tt.calls, tt.took)
 		got := map[node.Kind]int{}
-		for _, c := range q.dequeue(q.preparePipeline()) {
+		for _, c := range q.take(q.preparePipeline()) {
 			got[c.Op.Kind]++
 		}
 		if got[node.Acquire] != tt.wantAcquires || got[node.Extend] != tt.wantExtensions {

@@ -36,7 +36,7 @@ func (r *ServerRegistry) OpenCluster(name string, opt *redis.ClusterOptions, tim
 		server.AddHook(&poolHook{config: config, cluster: n, server: server, patience: patience.New(timeout)})
 	})
 	n.Own(client)
-	n.run = newRouter(n, client, config.openShard).run
+	n.run = newRouter(n, client, config.openShard).run // replaces the router of Wrap, which would send through client
 	return n
 }
 

@@ -38,7 +38,7 @@ func (r *router) run() {
 	defer r.workers.Wait()
 	defer q.failQueued()
 	for q.awaitWork() {
-		calls := q.dequeue(maxQueued)
+		calls := q.take(maxQueued)
 		_, recheck := q.takeRecheck()
 		r.mu.Lock()
 		r.order.forgetAnswered()
@@ -64,7 +64,7 @@ func (r *router) routeAll(calls []*node.Call) {
 		if err == nil {
 			r.node.hasSlotMap.Store(true)
 			if time.Since(began) > q.timeout { // the first map may have left its round too little time for the login
-				c.MarkReused()
+				c.AllowRetry()
 			}
 			r.route(c, server)
 			continue
@@ -147,7 +147,7 @@ func (r *router) hasMoved(key string, server *redis.Client) bool {
 // reroute routes the unsent calls in q anew if the slot map no longer names server for them.
 func (r *router) reroute(q *sendQueue, server *redis.Client) {
 	hasMoved := func(c *node.Call) bool { return r.hasMoved(slotKey(c.Op), server) }
-	for _, c := range q.dequeueFunc(hasMoved) {
+	for _, c := range q.takeFunc(hasMoved) {
 		r.node.Put(c)
 	}
 }
@@ -157,7 +157,7 @@ func (r *router) redirect(c *node.Call, reply error, q *sendQueue) {
 	if FaultOf(reply) == Moved { // the map does not change until a migration ends
 		r.cluster.ReloadState(q.ctx)
 	}
-	c.MarkReused()
+	c.AllowRetry()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.order.tryMove(c, q) {

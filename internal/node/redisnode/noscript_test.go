@@ -24,7 +24,7 @@ func TestNoScript_CallIsNotReplayed(t *testing.T) {
 	p.send([]*node.Call{acquire, rollback})
 	p.pending.Wait()
 	v, _ := acquire.Vote()
-	if v.Delivery != node.Unsent || !errors.Is(v.Err, node.ErrTryAgain) || !acquire.MayBeStale() {
+	if v.Delivery != node.Unsent || !errors.Is(v.Err, node.ErrTryAgain) || !acquire.MayRetry() {
 		t.Errorf("the acquire: %+v, want an unsent call that the engine repeats", v)
 	}
 	if keys := s.Keys("lock:*"); len(keys) > 0 {

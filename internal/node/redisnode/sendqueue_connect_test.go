@@ -119,7 +119,7 @@ func TestReconnect_DiscardsStaleState(t *testing.T) {
 				c := call(nil, node.Verify, "x", "a")
 				n.Put(c)
 				synctest.Wait()
-				if !c.MayBeStale() {
+				if !c.MayRetry() {
 					t.Error("the call does not count as stale")
 				}
 				n.Reconnect()
@@ -168,7 +168,7 @@ func TestConnect_BacksOffUntilReconnect(t *testing.T) {
 					failing.Store(false)
 					c := call(nil, node.Verify, "x", "a")
 					n.Put(c)
-					if !c.MayBeStale() {
+					if !c.MayRetry() {
 						t.Error("a call without a quorum would not be repeated")
 					}
 					n.Reconnect()

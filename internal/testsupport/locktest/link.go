@@ -80,8 +80,8 @@ func (l *Link) Put(c *node.Call) {
 	if injector != nil {
 		f = injector(c.Op)
 	}
-	if f.Reused {
-		c.MarkReused()
+	if f.AllowRetry {
+		c.AllowRetry()
 	}
 	switch {
 	case f.Vote != nil:
@@ -136,12 +136,12 @@ type SentOp struct {
 
 // A Fault describes how a [Link] disturbs a call. The zero value delivers it normally.
 type Fault struct {
-	Vote      *node.Vote    // reply with this vote instead of calling the node
-	DropReply bool          // deliver the call and drop the reply
-	Delay     time.Duration // send now, deliver after this time
-	Queue     time.Duration // keep the call unsent for this time
-	Late      time.Duration // like Delay, but also drop the reply
-	Reused    bool          // the connection is old, so a failure may mean that it is stale
+	Vote       *node.Vote    // reply with this vote instead of calling the node
+	DropReply  bool          // deliver the call and drop the reply
+	Delay      time.Duration // send now, deliver after this time
+	Queue      time.Duration // keep the call unsent for this time
+	Late       time.Duration // like Delay, but also drop the reply
+	AllowRetry bool          // the connection is old, so a failure may mean that it is stale
 }
 
 // Injector chooses the fault for an operation.

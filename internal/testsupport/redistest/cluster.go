@@ -57,16 +57,25 @@ func JoinCluster(tb testing.TB, members []*Server) *Server {
 // MoveSlot migrates the hash slot of key, one key at a time.
 func MoveSlot(tb testing.TB, key string, from, to *Server) {
 	tb.Helper()
+	MoveSlotInSteps(tb, key, from, to, 1)
+}
+
+// MoveSlotInSteps is like [MoveSlot] with several keys at a time, as with redis-cli --cluster-pipeline.
+func MoveSlotInSteps(tb testing.TB, key string, from, to *Server, keysPerStep int) {
+	tb.Helper()
 	ctx := tb.Context()
 	slot, target := int(from.DB.ClusterKeySlot(ctx, key).Val()), to.DB.ClusterMyID(ctx).Val()
 	host, port, _ := net.SplitHostPort(to.Addr)
 	to.run(tb, "cluster", "setslot", slot, "importing", from.DB.ClusterMyID(ctx).Val())
 	from.run(tb, "cluster", "setslot", slot, "migrating", target)
 	Eventually(tb, "the slot is empty", func() bool {
-		step := 1 + from.DB.ClusterCountKeysInSlot(ctx, slot).Val()/32 // or the pauses would add up to a TTL in a large slot
-		keys := from.DB.ClusterGetKeysInSlot(ctx, slot, int(step)).Val()
+		keys := from.DB.ClusterGetKeysInSlot(ctx, slot, keysPerStep).Val()
+		command := []any{"migrate", host, port, "", 0, waitTimeout.Milliseconds(), "keys"}
 		for _, key := range keys {
-			from.run(tb, "migrate", host, port, key, 0, waitTimeout.Milliseconds())
+			command = append(command, key)
+		}
+		if len(keys) > 0 {
+			from.run(tb, command...)
 		}
 		return len(keys) == 0
 	})

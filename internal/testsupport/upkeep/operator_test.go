@@ -116,7 +116,7 @@ func (o *operator) awaitAgreement() {
 func (o *operator) move(moved []string, to *shard) {
 	for _, tag := range moved {
 		if from := o.owners[tag]; from != to {
-			redistest.MoveSlot(o.t, tag, from.master, to.master)
+			redistest.MoveSlotInSteps(o.t, tag, from.master, to.master, 50) // a migration must take less than a TTL
 			o.owners[tag] = to
 		}
 	}

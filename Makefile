@@ -142,7 +142,8 @@ long: ## Run the library's tests at full size, on every primitive
 # The tests mostly wait, so all run at once.
 .PHONY: manual
 manual: ## Follow the manual's procedures with the default WithMaxTTL, and through Sentinel failovers (TESTFLAGS)
-	@cd integration && REDLOCK_LONG=1 go test -vet=off -count=1 -parallel=16 -timeout 30m $(TESTFLAGS) ./manual
+	@REDLOCK_LONG=1 go test -vet=off -count=1 $(TESTFLAGS) ./docs
+	cd integration && REDLOCK_LONG=1 go test -vet=off -count=1 -parallel=16 -timeout 30m $(TESTFLAGS) ./manual
 
 .PHONY: stress
 stress: ## Run the short tests 50 times, with new seeds (STRESSCOUNT, TESTFLAGS)
@@ -188,7 +189,7 @@ lint: $(GOLANGCI) $(ACTIONLINT) ## Lint all modules and workflows, and check eve
 
 .PHONY: release-check
 release-check: race lint cross compat ## Check what a release needs besides make test
-	@go test ./docs
+	@REDLOCK_LONG=1 go test ./docs
 	cd integration && go test ./examples
 
 .PHONY: snapshot

@@ -88,6 +88,10 @@ func collapse(text string) string { return strings.Join(strings.Fields(text), " 
 
 func isProgram(source string) bool { return strings.HasPrefix(collapse(source), "package main ") }
 
+func isTestFile(source string) bool {
+	return isProgram(source) && strings.Contains(source, "func Test")
+}
+
 // downloadNotice matches what go prints for a module that is not yet in its cache.
 var downloadNotice = regexp.MustCompile(`(?m)^go: downloading .*\n`)
 
@@ -117,6 +121,10 @@ func TestCodeBlocks_Compile(t *testing.T) {
 		}
 		for _, b := range block.FindAllStringSubmatch(text, -1) {
 			switch language, code := b[1], b[2]; {
+			case isTestFile(code): // TestReadme_WorksInEmptyModule runs it
+				if !strings.Contains(tokens.String(), goTokens(code[strings.Index(code, "func Test"):])) {
+					t.Errorf("%s: no Go file contains this test:\n%s", page, code)
+				}
 			case isProgram(code):
 				if out, err := goCommand(t, code, "build", "-o", os.DevNull); err != nil {
 					t.Errorf("%s: %v\n%s", page, err, out)

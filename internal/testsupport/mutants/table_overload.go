@@ -96,7 +96,7 @@ var overloadMutants = []mutant{
 		"case !s.isLate():", "case !s.isLate() || !s.areFailing:",
 		test(admission, "TestEnter_PassesOverLateCallerBeforeAnyFails")},
 	{"overload: a rollback stores the ticket of a caller that leaves", quorum + "acquire.go",
-		" && req.Ticket.New {", " && false {",
+		" && c.req.Ticket.New {", " && false {",
 		test(quorum, "TestRollback_StoresNoNewTicketForCallerThatLeaves")},
 	{"overload: a dequeue is lost with its script", quorum + "dequeue.go",
 		"To: firstDequeue{d}", "To: d",

@@ -122,7 +122,8 @@ func TestCodeBlocks_Compile(t *testing.T) {
 		for _, b := range block.FindAllStringSubmatch(text, -1) {
 			switch language, code := b[1], b[2]; {
 			case isTestFile(code): // TestReadme_WorksInEmptyModule runs it
-				if !strings.Contains(tokens.String(), goTokens(code[strings.Index(code, "func Test"):])) {
+				_, test, _ := strings.Cut(code, "\nfunc ")
+				if !strings.Contains(tokens.String(), goTokens(test)) {
 					t.Errorf("%s: no Go file contains this test:\n%s", page, code)
 				}
 			case isProgram(code):

@@ -48,7 +48,7 @@ func TestCI_PassesOnlyAfterLastStep(t *testing.T) {
 
 // By default, a hosted runner gets only one commit, and so no past release and no earlier tag.
 func TestWorkflows_FetchHistory(t *testing.T) {
-	jobHeading := regexp.MustCompile(`(?m)^  [\w-]+:$`)
+	jobHeading := regexp.MustCompile(`(?m)^ {2}[\w-]+:$`)
 	for _, name := range []string{"ci", "nightly", "release"} {
 		text, err := os.ReadFile("../.github/workflows/" + name + ".yml")
 		if err != nil {

@@ -81,12 +81,12 @@ func TestResume_NamesHolderAfterFailedRelease(t *testing.T) {
 // On a cluster, an acquire can take another connection than the release before it, and arrive first.
 func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 	type scenario func(ctx context.Context, c *locktest.Client, lock redlock.Locker)
-	delayReleases := func(c *locktest.Client, timeouts time.Duration) {
-		c.Inject(locktest.Only(node.Release, locktest.Latency(timeouts*locktest.NodeTimeout)))
+	delayReleases := func(c *locktest.Client, d time.Duration) {
+		c.Inject(locktest.Only(node.Release, locktest.Latency(d)))
 	}
 	loseFirstReplies := func(c *locktest.Client, isRepeated bool) {
 		c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{DropReply: true, AllowRetry: isRepeated} })
-		time.AfterFunc(ms, func() { delayReleases(c, 1) })
+		time.AfterFunc(ms, func() { delayReleases(c, locktest.NodeTimeout) })
 	}
 	for name, leaveLock := range map[string]scenario{
 		"second attempt": func(_ context.Context, c *locktest.Client, _ redlock.Locker) { loseFirstReplies(c, true) },
@@ -101,11 +101,11 @@ func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 			_, _ = lock.TryAcquire(ctx)
 		},
 		"release timeout": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
-			delayReleases(c, 2)
+			delayReleases(c, 2*locktest.NodeTimeout)
 			_, _ = redlock.TryDo(ctx, lock, locktest.Noop)
 		},
 		"lost lease": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
-			delayReleases(c, 1)
+			delayReleases(c, locktest.NodeTimeout)
 			_, _ = lock.TryAcquire(ctx)
 			time.Sleep(time.Second + ms)
 		},

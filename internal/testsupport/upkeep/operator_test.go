@@ -103,7 +103,7 @@ func (o *operator) awaitAgreement() {
 				return false
 			}
 			var view strings.Builder
-			for _, slots := range s.DB.ClusterSlots(ctx).Val() {
+			for _, slots := range s.DB.ClusterSlots(ctx).Val() { //nolint:staticcheck // unlike CLUSTER SHARDS, it is sorted
 				fmt.Fprintln(&view, slots.Start, slots.Nodes[0].ID)
 			}
 			views[view.String()] = true

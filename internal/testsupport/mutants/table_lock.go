@@ -69,7 +69,7 @@ var lockMutants = []mutant{
 		"if tombstoneTTL ~= '0' and", "if false and",
 		schedules(500)},
 	{"release: a failed attempt is not rolled back", quorum + "acquire.go",
-		"c.sendRelease(0, nil)", "e.newRound()",
+		"c.sendRelease(0, nil)", "c.engine.newRound()",
 		schedules(100)},
 	{"release: it is not retried", quorum + "release.go",
 		"case !retries.add(rel):", "case true:\n\t\te.addInflight(-1)\n\tcase !retries.add(rel):",

@@ -162,8 +162,10 @@ func (o *operator) remove(s *redistest.Server) {
 	o.send(s, "cluster", "reset", "soft")
 }
 
+// replaceMaster spares the first shard, so that every client knows a member. go-redis asks for the slot map only among
+// the servers that it knew a minute ago, unless all of them have been stopped.
 func (o *operator) replaceMaster() (removed *redistest.Server) {
-	s := o.anyShard()
+	s := o.shards[1+o.rand.IntN(len(o.shards)-1)]
 	o.failOver(s)
 	removed, s.replica = s.replica, nil
 	o.remove(removed)

@@ -275,3 +275,36 @@ func TestHolderOrder_ReleaseFollowsRepair(t *testing.T) {
 		t.Error("the release can overtake the repair")
 	}
 }
+
+// go-redis reports MOVED instead of the error that kept it from following the redirect.
+func TestRouter_UnfinishedRedirectIsTemporary(t *testing.T) {
+	for name, open := range transports {
+		runFakeCluster(t, name, withRedirects(open, 3), func(t *testing.T, f *fakeCluster) {
+			f.redirectAcquire(replyMoved, 0, 0, replyGranted)
+			f.update(func() { f.refusing = newShard })
+			if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); v.Permanent || v.Delivery != node.InDoubt {
+				t.Errorf("%+v", v)
+			}
+		})
+	}
+}
+
+func TestRouter_EndlessRedirectIsPermanent(t *testing.T) {
+	for name, open := range transports {
+		for redirects, reply := range map[int]string{-1: replyMoved, 3: "-MOVED 1 " + oldShard, 16: "-MOVED 1 " + oldShard} {
+			runFakeCluster(t, name, withRedirects(open, redirects), func(t *testing.T, f *fakeCluster) {
+				f.redirectAcquire(reply, 0, 0, replyGranted)
+				if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); !v.Permanent {
+					t.Errorf("%d redirects: %+v", redirects, v)
+				}
+			})
+		}
+	}
+}
+
+func withRedirects(open transport, limit int) transport {
+	return func(opt *redis.ClusterOptions) *Node {
+		opt.MaxRedirects = limit
+		return open(opt)
+	}
+}

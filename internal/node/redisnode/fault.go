@@ -70,3 +70,8 @@ func isBadName(err error) bool {
 func isRedirect(err error) bool {
 	return slices.ContainsFunc([]string{"MOVED ", "ASK ", "TRYAGAIN"}, func(code string) bool { return redis.HasErrorPrefix(err, code) })
 }
+
+// redirectsTo reports whether the redirect names addr.
+func redirectsTo(redirect error, addr string) bool {
+	return strings.HasSuffix(redirect.Error(), " "+addr)
+}

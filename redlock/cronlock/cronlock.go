@@ -71,11 +71,11 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 // Lock acquires the mutex named key. gocron calls it before each run and skips the run on error. The errors are those
 // of [redlock.Mutex.TryAcquire], or of [redlock.Mutex.Acquire] if l.Wait is set.
 //
-// gocron reports errors only to listeners, so Lock also logs to [slog.Default] when a job starts to be skipped for
-// another reason than a holder or a shutdown. It also logs once if jobs contend because they are named after the same
-// function.
+// gocron reports errors only to listeners, so Lock also logs to [slog.Default] when a job starts to be skipped because
+// of a failure, or because its wait has ended while the lock was still held. It also logs once if jobs contend because
+// they are named after the same function.
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
-	defer func() { l.failures.record(key, err) }()
+	defer func() { l.failures.record(key, l.Wait, err) }()
 	if _, ok := any(leaseUnlocker{}).(L); !ok {
 		return lock, fmt.Errorf("cronlock: a Locker of %T does not work: write NewLocker[gocron.Lock]", lock)
 	}
@@ -125,45 +125,44 @@ func (h leaseUnlocker) Unlock(ctx context.Context) error { return h.lease.Releas
 //
 // J must be cron.Job or an equivalent interface; otherwise the wrapper panics.
 func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
-	return newWrapper[J](report, func(fn func(ctx context.Context) error) error {
-		_, err := redlock.TryDo(context.Background(), l, fn)
-		return err
-	})
+	return newWrapper[J](l, false, report)
 }
 
-// DelayIfHeld is like [SkipIfHeld] but waits for the lock, up to its [redlock.WithWait] limit. The job runs on every
-// host, one at a time.
+// DelayIfHeld is like [SkipIfHeld] but waits for the lock, so the job runs on every host, one at a time. A run that
+// reaches the limit of [redlock.WithWait] or [redlock.WithRetry] is skipped, and is reported or logged.
 func DelayIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {
-	return newWrapper[J](report, func(fn func(ctx context.Context) error) error {
-		return redlock.Do(context.Background(), l, fn)
-	})
+	return newWrapper[J](l, true, report)
 }
 
-// A runFunc calls fn under a lock.
-type runFunc func(fn func(ctx context.Context) error) error
-
-// newWrapper returns a job wrapper that runs jobs through run.
-func newWrapper[J interface{ Run() }](report func(err error), run runFunc) func(J) J {
+// newWrapper returns a job wrapper that runs jobs under l. If delayed is set, they wait for it.
+func newWrapper[J interface{ Run() }](l redlock.Locker, delayed bool, report func(err error)) func(J) J {
 	return func(j J) J {
 		var failures failureLog
 		locked := any(funcJob(func() {
-			ran := false
-			err := run(func(context.Context) error {
-				ran = true
-				j.Run()
-				return nil
-			})
-			switch {
+			switch ran, err := runLocked(l, delayed, j); {
 			case report == nil && ran:
-				failures.record("", nil)
+				failures.record("", delayed, nil)
 			case report == nil:
-				failures.record("", err)
+				failures.record("", delayed, err)
 			case err != nil:
 				report(err)
 			}
 		}))
 		return locked.(J) //nolint:errcheck // a wrong J must fail rather than run the job unlocked
 	}
+}
+
+func runLocked(l redlock.Locker, delayed bool, job interface{ Run() }) (ran bool, err error) {
+	run := func(context.Context) error {
+		ran = true
+		job.Run()
+		return nil
+	}
+	if !delayed {
+		return redlock.TryDo(context.Background(), l, run)
+	}
+	err = redlock.Do(context.Background(), l, run)
+	return ran, err
 }
 
 // funcJob adapts a function to cron.Job.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
@@ -74,4 +75,34 @@ func TestJobWrapper_LogsWithoutReport(t *testing.T) {
 		cronlock.SkipIfHeld[cronJob](f.Client().Mutex("report"), nil)(jobFunc(f.Node(0).Stop)).Run() // only the release fails
 		wantLog(0, "")
 	})
+}
+
+func TestDelayedJob_LogsThatItGaveUp(t *testing.T) {
+	wantLog := captureLog(t)
+	for _, limit := range []redlock.Option{redlock.WithWait(time.Second), redlock.WithRetry(redlock.RetryPolicy{Attempts: 2})} {
+		synctest.Test(t, func(t *testing.T) {
+			f := fakelock.New(t, fakelock.WithNodes(1))
+			f.Hold("report")
+			locker, untilDeadline := cronlock.NewLocker[gocronLock](f.Client(), limit), cronlock.NewLocker[gocronLock](f.Client())
+			locker.Wait, untilDeadline.Wait = true, true
+			for _, run := range []func(){
+				cronlock.DelayIfHeld[cronJob](f.Client().Mutex("report", limit), nil)(jobFunc(func() {})).Run,
+				func() { _, _ = locker.Lock(t.Context(), "report") },
+				func() {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					_, _ = untilDeadline.Lock(ctx, "report")
+				},
+			} {
+				run()
+				run()
+				wantLog(1, "held for too long")
+				f.Node(0).Stop()
+				run()
+				run()
+				wantLog(1, "no other host is known")
+				f.Node(0).Start()
+			}
+		})
+	}
 }

@@ -286,6 +286,10 @@ func TestRun_DetectsSelfDeadlock(t *testing.T) {
 			r.ExpectText(tt.code, `the command that runs this redlock holds "job"`)
 		}
 	}
+
+	// Only a run that would wait is a deadlock. One that does not may be a script's guard against recursion.
+	clitest.Start(t, nodes, "run", "job", "--", "sh", "-c", inner+"-q -E 0 job -- false").Expect(0, 1, "waiting would never end")
+	clitest.Start(t, nodes, "run", "job", "--", "sh", "-c", inner+"-q -E 0 --wait 0 job -- false").Expect(0, 0, "")
 }
 
 func TestRun_SuggestsShell(t *testing.T) {

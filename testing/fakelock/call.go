@@ -17,7 +17,7 @@ import (
 type Call struct {
 	Method    string // Acquire, TryAcquire, Extend, Verify, Release, Downgrade, Detach or Resume
 	Primitive string // mutex, group, semaphore, reader or writer
-	Name      string // lock name; for a group, the sorted names joined by commas (Hold and Lose take a single name)
+	Name      string // lock name; for a group, the sorted names joined by commas (Hold and Free take a single name)
 	Options   Options
 	Time      time.Time     // start of the call
 	Took      time.Duration // zero while pending

@@ -92,7 +92,8 @@ func New(tb testing.TB, opts ...Option) *Fake {
 	return f
 }
 
-// Client returns the client for the code under test. Every call returns the same client.
+// Client returns the client for the code under test. Every call returns the same client, so waiters are served in order
+// even without [redlock.WithFair], which separate processes would need for that.
 func (f *Fake) Client() *redlock.Client { return f.client }
 
 // Node returns master i, counting from 0. It fails the test immediately if i is out of range.

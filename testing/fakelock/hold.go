@@ -35,7 +35,8 @@ func (f *Fake) Hold(name string) {
 }
 
 // Free undoes [Fake.Hold], ends any remaining [redlock.WithMinHold] period, and wakes waiters immediately. Leases held
-// by the code under test are unaffected; use [Fake.Lose] to end them.
+// by the code under test are unaffected; use [Fake.Lose] to end them. To end a group's minimum hold, free each of its
+// names.
 func (f *Fake) Free(name string) { f.free(name) }
 
 // FreeAll calls [Fake.Free] for every name.

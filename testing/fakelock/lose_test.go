@@ -164,3 +164,34 @@ func TestLose_LogsUnknownName(t *testing.T) {
 		t.Errorf("failed: %v, log %q", r.Failed(), r.log)
 	}
 }
+
+func TestLose_AcceptsNameOfGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		group := fake.Client().Group([]string{"y", "x"})
+		permit, held := tryAcquire(t, fake.Client().Semaphore("x", 1)), tryAcquire(t, group)
+		fake.Lose(held.Name())
+		wantLost(t, held)
+
+		detached := tryAcquire(t, group)
+		if _, err := detached.Detach(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		fake.Lose(detached.Name())
+		wantFree(t, group)
+		release(t, permit)
+	})
+}
+
+func TestLose_WorksAfterFailedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		l := tryAcquire(t, fake.Client().Mutex("x", redlock.WithAutoExtend(true)))
+		fake.Node(0).Stop()
+		fake.Node(1).Stop()
+		time.Sleep(4 * time.Second)
+		fake.Lose("x")
+		wantLost(t, l)
+	})
+}

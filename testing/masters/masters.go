@@ -9,7 +9,8 @@ import (
 )
 
 // Start starts n independent redis-server processes on free local ports, without persistence, and waits until they are
-// ready. It returns their URLs for [github.com/redquorum/locks/redlock.Open]. The servers stop when the test ends.
+// ready. It returns their URLs for [github.com/redquorum/locks/redlock.Open]. The servers stop when the test ends,
+// but keep running if the test binary times out or is killed.
 //
 // The test is skipped in -short mode or if redis-server is not installed. Set REDLOCK_REQUIRE_REDIS, for example in CI,
 // to make a missing redis-server a failure.

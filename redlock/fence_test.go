@@ -160,7 +160,7 @@ func TestLead_RetriesFenceErrors(t *testing.T) {
 			l := locktest.Acquire(t, cl.Client().Mutex("a"))
 			time.AfterFunc(980*ms, func() { _ = l.Release(t.Context()) })
 			locktest.WantErr(t, redlock.Lead(t.Context(),
-				cl.Client().Mutex("a", slowFence(50*ms), redlock.WithWait(time.Second)), locktest.Noop), nil)
+				cl.Client().Mutex("a", slowFence(2*locktest.NodeTimeout), redlock.WithWait(time.Second)), locktest.Noop), nil)
 		})
 	})
 }
@@ -229,4 +229,58 @@ func TestFence_SlowCheckIsContention(t *testing.T) {
 		_, err := m.Acquire(ctx)
 		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
 	})
+}
+
+// Callers arrive faster than they are served, so each gets the lock just before its wait ends.
+func TestFence_BusyLockServesLateWinners(t *testing.T) {
+	for _, kind := range []string{"mutex", "fair group", "writer"} {
+		locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			lock := locktest.ExclusiveKinds[kind](cl.Client().Client, slowFence(10*ms), redlock.WithWait(200*ms))
+			var callers sync.WaitGroup
+			for range 60 {
+				callers.Go(func() {
+					err := redlock.Do(t.Context(), lock, func(context.Context) error { time.Sleep(20 * ms); return nil })
+					if errors.Is(err, redlock.ErrNotFenced) {
+						t.Errorf("%s: %v", kind, err)
+					}
+				})
+				time.Sleep(7*ms + time.Microsecond)
+			}
+			callers.Wait()
+		})
+	}
+}
+
+func TestFence_LimitsHungCheck(t *testing.T) {
+	hung := redlock.WithFence(fencingtest.GuardFunc(func(ctx context.Context, _ string, _ fencing.Token) error {
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}))
+	for name, test := range map[string]struct {
+		held, wait, deadline, took time.Duration
+		want                       error
+	}{
+		"free lock":    {0, 50 * ms, forever, 50 * ms, redlock.ErrWaitExpired},
+		"early winner": {10 * ms, 500 * ms, forever, 500 * ms, redlock.ErrWaitExpired},
+		"late winner":  {490 * ms, 500 * ms, forever, 490*ms + locktest.NodeTimeout, redlock.ErrWaitExpired},
+		"short wait":   {40 * ms, 50 * ms, forever, 90 * ms, redlock.ErrWaitExpired},
+		"own deadline": {490 * ms, 500 * ms, 510 * ms, 510 * ms, errCause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+				if test.held > 0 {
+					holder := locktest.Hold(t, cl)
+					time.AfterFunc(test.held, func() { _ = holder.Release(t.Context()) })
+				}
+				ctx, cancel := context.WithTimeoutCause(t.Context(), test.deadline, errCause)
+				defer cancel()
+				locktest.WantElapsed(t, test.took, func() {
+					_, err := cl.Client().Mutex("a", hung, redlock.WithWait(test.wait)).Acquire(ctx)
+					locktest.WantErr(t, err, redlock.ErrNotFenced)
+					locktest.WantErr(t, err, test.want)
+				})
+				cl.WantFree()
+			})
+		})
+	}
 }

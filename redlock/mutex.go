@@ -23,10 +23,12 @@ func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 }
 
 // Acquire blocks until it holds the lock, ctx is done, or a limit of [WithWait] or [WithRetry] is reached. It retries
-// through outages, but not after a permanent error, such as a majority of the masters rejecting the password.
+// through outages, but not after a permanent error, such as a majority of the masters rejecting the password. The
+// check of [WithFence] may briefly outlast WithWait.
 //
 // On success a majority has granted the lock, and the caller must call [Lease.Release]. ctx bounds only the wait, not
-// the lease. Unlike in [Do], the lease is not extended unless [WithAutoExtend] is set.
+// the lease. Unlike in [Do], the lease is not extended unless [WithAutoExtend] is set. Only an extension adds the masters
+// that did not grant the lock, so until then a lease on a bare majority is lost with any one of its masters.
 //
 // On failure the lease is nil and partial grants are rolled back. The error matches what ended the wait (the context's
 // error, [ErrWaitExpired], [ErrAttemptsExhausted] or [ErrClosed]) and the outcome of the last attempt, if any

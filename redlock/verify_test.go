@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,5 +109,90 @@ func TestVerify_HonorsContext(t *testing.T) {
 		defer cancel()
 		locktest.WantElapsed(t, locktest.NodeTimeout/2, func() { locktest.WantErr(t, l.Verify(ctx), context.DeadlineExceeded) })
 		locktest.WantHeld(t, l, locktest.Validity(ttl)-locktest.NodeTimeout/2)
+	})
+}
+
+// verifyBackToBack keeps a Verify of l in flight for d, from several goroutines. Each call has the given timeout.
+func verifyBackToBack(l *redlock.Lease, d, timeout time.Duration) {
+	var workers sync.WaitGroup
+	for range 4 {
+		workers.Go(func() {
+			for began := time.Now(); time.Since(began) < d && l.Validity() > 0; {
+				ctx, cancel := context.WithTimeout(context.Background(), timeout)
+				_ = l.Verify(ctx)
+				cancel()
+			}
+		})
+	}
+	workers.Wait()
+}
+
+func TestVerify_DoesNotStarveRenewal(t *testing.T) {
+	const roundTrip = 80 * ms
+	for _, timeout := range []time.Duration{forever, roundTrip / 2} {
+		locktest.RunMainKinds(t, 1, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			c := cl.Client()
+			l := locktest.Acquire(t, newLock(c.Client, redlock.WithTTL(2*time.Second), redlock.WithAutoExtend(true)))
+			cl.Nodes[0].Delay(roundTrip)
+			verifyBackToBack(l, 6*time.Second, timeout)
+			locktest.Release(t, l)
+			if n := len(c.Sent(node.Extend)); n > 12 {
+				t.Errorf("%d extensions in three TTLs", n)
+			}
+		})
+	}
+}
+
+func TestVerify_CausesNoNeedlessRenewal(t *testing.T) {
+	for name, use := range map[string]func(c *locktest.Client, l *redlock.Lease){
+		"ample time": func(_ *locktest.Client, l *redlock.Lease) { verifyBackToBack(l, ttl/4, forever) },
+		"stopped": func(_ *locktest.Client, l *redlock.Lease) {
+			time.AfterFunc(ttl/4, l.StopAutoExtend)
+			verifyBackToBack(l, ttl, forever)
+		},
+		"outage": func(c *locktest.Client, l *redlock.Lease) {
+			c.Inject(locktest.DropReply)
+			verifyBackToBack(l, ttl, forever)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+				c := cl.Client(redlock.WithAutoExtend(true), redlock.WithExtendInterval(time.Second))
+				cl.Nodes[0].Delay(50 * ms)
+				use(c, locktest.Acquire(t, c.Mutex("a")))
+				if n := len(c.Sent(node.Extend)); n > 0 {
+					t.Errorf("%d extensions", n)
+				}
+			})
+		})
+	}
+}
+
+// Calls that time out early never see the outage, but one failed renewal shows it.
+func TestVerify_RenewsOnceInHiddenOutage(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithAutoExtend(true), locktest.Seeded(1))
+		l := locktest.Acquire(t, c.Mutex("a"))
+		c.Inject(locktest.DropReply)
+		verifyBackToBack(l, ttl*3/4, locktest.NodeTimeout/3)
+		if n := len(c.Sent(node.Extend)); n != 1 {
+			t.Errorf("%d extensions, want 1", n)
+		}
+	})
+}
+
+func TestVerify_OnlyReads(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client(redlock.WithAutoExtend(true))
+		shortened := locktest.Acquire(t, c.Mutex("shortened"))
+		locktest.WantErr(t, shortened.Extend(t.Context(), time.Second), nil)
+		locktest.WantErr(t, shortened.Verify(t.Context()), nil)
+		synctest.Wait()
+		locktest.WantHeld(t, shortened, locktest.Validity(time.Second))
+
+		overdue := locktest.Acquire(t, c.Mutex("overdue"))
+		c.Inject(locktest.Only(node.Extend, locktest.Disconnect))
+		time.Sleep(ttl / 2)
+		locktest.WantErr(t, overdue.Verify(t.Context()), nil)
 	})
 }

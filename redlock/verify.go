@@ -1,0 +1,49 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Verify returns nil if a majority of the masters confirms that the lease holds the lock. Otherwise the error matches
+//
+//   - [ErrLeaseLost] if a majority denies it, which ends the lease, or if it was already lost,
+//   - [ErrNoQuorum] if too few masters reply,
+//   - [ErrReleased] or [ErrClosed] if it was released or the client is closed,
+//   - the context's error if ctx is done first.
+//
+// Verify only reads. Concurrent calls run one at a time, and an overdue automatic extension runs between them.
+func (l *Lease) Verify(ctx context.Context) (err error) {
+	l = l.orNone()
+	endCall := l.spec.beginCall(ctx, "Verify", l.spec.config.ttl)
+	defer func() { endCall(nil, err) }()
+	if err := l.beginOp(ctx, "verify"); err != nil {
+		return err
+	}
+	err = l.resultError(ctx, "verify", l.claim.Verify(ctx))
+	if l.isRenewalStarved(err) {
+		go l.renewAndEndOp() //nolint:gosec // the renewal belongs to the lease, not to this call
+	} else {
+		l.endOp()
+	}
+	return err
+}
+
+// isRenewalStarved reports whether a Verify with the result verifyErr must pass opSem on to a renewal. The renewer never
+// waits for opSem, so back-to-back calls would otherwise let the lease expire.
+func (l *Lease) isRenewalStarved(verifyErr error) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// In an outage, a renewal would only delay the next call. A caller's deadline can end Verify before it sees one.
+	isOutage := errors.Is(verifyErr, ErrNoQuorum) || verifyErr != nil && l.renewal.failures > 0
+	// The default interval always leaves two thirds. With more than that, the renewer has time to try again.
+	isOverdue := l.span-l.client.clock.Since(l.start) < l.client.engine.MaxValidity(l.spec.config.ttl)/3*2
+	return l.renewal.auto && l.renewal.blocked && isOverdue && !isOutage
+}
+
+// renewAndEndOp extends the lease under the opSem that Verify has acquired, and releases that.
+func (l *Lease) renewAndEndOp() {
+	ctx, began := context.Background(), time.Now()
+	_ = l.finishExtension(ctx, began, l.claim.Extend(ctx, l.spec.config.ttl)) // observers get the error
+}

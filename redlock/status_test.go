@@ -292,3 +292,22 @@ func TestInspect_ReportsTokenUnderContention(t *testing.T) {
 		})
 	}
 }
+
+func TestInspect_CountsUnreachableMastersTowardTTL(t *testing.T) {
+	for _, test := range []struct {
+		masters, holding, down int
+		want                   time.Duration
+	}{{3, 1, 1, ttl}, {3, 1, 0, 0}, {5, 2, 1, ttl}, {5, 1, 2, ttl}, {5, 1, 1, 0}} {
+		locktest.Run(t, test.masters, func(t *testing.T, cl *locktest.Cluster) {
+			for i, n := range cl.Nodes[:test.holding] {
+				locktest.SetLock(t, n, "a", "holder", ttl+time.Duration(i)*time.Second)
+			}
+			for _, n := range cl.Nodes[test.masters-test.down:] {
+				n.Stop()
+			}
+			if got := inspect(t, cl.Client().Mutex("a")).Holders[0].TTL; got != test.want {
+				t.Errorf("%+v: TTL %v", test, got)
+			}
+		})
+	}
+}

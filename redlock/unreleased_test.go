@@ -109,6 +109,13 @@ func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 			_, _ = lock.TryAcquire(ctx)
 			time.Sleep(time.Second + ms)
 		},
+		"lost with a call in flight": func(ctx context.Context, c *locktest.Client, lock redlock.Locker) {
+			lease, _ := lock.TryAcquire(ctx)
+			time.Sleep(time.Second - ms)
+			c.Inject(locktest.Only(node.Verify, locktest.Latency(locktest.NodeTimeout/2)))
+			go func() { _ = lease.Verify(ctx) }()
+			<-lease.Context().Done()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, n := range locktest.Size([]int{1, 2, 3, 5}, []int{1, 3}) {
@@ -125,4 +132,15 @@ func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTryDo_DoesNotSkipAfterFailedFenceCheck(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(locktest.Only(node.Release, locktest.Latency(locktest.NodeTimeout/2)))
+		_, err := c.Mutex("a", slowFence(ttl), redlock.WithWait(time.Second)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotFenced)
+		locktest.WantTry(t, c.Mutex("a"), nil)
+		time.Sleep(ttl)
+	})
 }

@@ -94,6 +94,40 @@ func WantEvents(t *testing.T, got []redlock.Event, want ...string) {
 	}
 }
 
+// WantLastEvents checks that the events of every lease end with exactly one ReleaseEvent or LossEvent.
+func WantLastEvents(t *testing.T, events []redlock.Event) {
+	t.Helper()
+	isHeld := map[int64]bool{}
+	for _, event := range events {
+		var id int64
+		var isLast bool
+		switch e := event.(type) {
+		case redlock.AcquireEvent:
+			isHeld[e.ID] = e.Err == nil
+			continue
+		case redlock.ExtendEvent:
+			id = e.ID
+		case redlock.RiskEvent:
+			id = e.ID
+		case redlock.LossEvent:
+			id, isLast = e.ID, true
+		case redlock.ReleaseEvent:
+			id, isLast = e.ID, true
+		default:
+			continue
+		}
+		if !isHeld[id] {
+			t.Errorf("event of a lease that is not held: %s", summarize(event))
+		}
+		isHeld[id] = !isLast
+	}
+	for id, held := range isHeld {
+		if held {
+			t.Errorf("lease %d has no last event", id)
+		}
+	}
+}
+
 // summarize formats an event and its error class on one line.
 func summarize(e redlock.Event) string {
 	switch e := e.(type) {

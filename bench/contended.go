@@ -164,8 +164,9 @@ func takeTurns(ctx context.Context, peers []peer, d time.Duration) (*turns, erro
 	var g errgroup.Group
 	for i, p := range peers {
 		g.Go(func() error {
+			take := func(ctx context.Context) error { return t.take(ctx, i, p) }
 			for turning.Err() == nil {
-				if err := t.take(ctx, i, p); err != nil {
+				if err := asRequest(ctx, serviceFrames, take); err != nil {
 					return err
 				}
 			}

@@ -55,8 +55,14 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if p.overload {
 		return overload(ctx, out, p.overloadPlot)
 	}
+	if p.kinds {
+		return p.compareKinds(ctx, out)
+	}
 	results, err := p.execute(ctx, out)
 	if err != nil {
+		return err
+	}
+	if err := p.compareKinds(ctx, out); err != nil {
 		return err
 	}
 	if err := p.contend(ctx, out, 1); err != nil {
@@ -89,6 +95,7 @@ type plan struct {
 	check    bool
 	plot     string
 	waiters  int
+	kinds    bool
 
 	overload     bool
 	overloadPlot string
@@ -104,6 +111,7 @@ func parse(args []string) (*plan, error) {
 	flags.BoolVar(&p.check, "check", false, "measure only counts, and exit with 1 if one exceeds its limit; requires valgrind")
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
+	flags.BoolVar(&p.kinds, "kinds", false, "measure only Do, with each kind of lock and at several stack depths")
 	flags.BoolVar(&p.overload, "overload", false, "measure only throughput against offered load")
 	flags.StringVar(&p.overloadPlot, "overload-plot", "", "write an SVG of throughput against offered load to `FILE`")
 	_ = flags.Parse(args) // ends the program if it fails

@@ -15,9 +15,6 @@ import (
 )
 
 const (
-	// allNames is how many names all callers use together. It is the same for any number of callers, so that the
-	// masters always have the same number of keys.
-	allNames = 8192
 	// tolerated is the share of operations that may fail. Some do if the machine is so busy that it stands still for
 	// longer than a library's time limit. They are reported, but not measured.
 	tolerated = 0.01
@@ -114,7 +111,7 @@ func measure(ctx context.Context, m *masters, c contestant, callers int, d time.
 
 // observe lets the peer warm up, and then measures its work.
 func observe(ctx context.Context, m *masters, c contestant, p peer, callers int, d time.Duration) (r run, err error) {
-	t := newTeam(p, callers)
+	t := newTeam(p, callers, serviceFrames+c.extraFrames)
 	if err := t.work(ctx, d/5); err != nil { // makes connections, loads scripts, fills pools
 		return r, err
 	}
@@ -185,23 +182,20 @@ type team struct {
 	callers []caller
 }
 
-// A caller is a goroutine that locks its own names in turn. So it never waits for another.
+// A caller is a goroutine that locks a new name each time. So it never waits for another.
 type caller struct {
-	names  []string
+	prefix string // of its names
+	frames int
 	next   int
 	took   []time.Duration
 	failed []error
 }
 
-func newTeam(p peer, callers int) *team {
+func newTeam(p peer, callers, frames int) *team {
 	t := &team{peer: p, callers: make([]caller, callers)}
 	for i := range t.callers {
-		names := make([]string, max(1, allNames/callers))
-		for j := range names {
-			names[j] = "bench:" + strconv.Itoa(i) + ":" + strconv.Itoa(j)
-		}
 		// Room for most runs, as growing it would be measured.
-		t.callers[i] = caller{names: names, took: make([]time.Duration, 0, 1+1<<16/callers)}
+		t.callers[i] = caller{prefix: "bench:" + strconv.Itoa(i) + ":", frames: frames, took: make([]time.Duration, 0, 1+1<<16/callers)}
 	}
 	return t
 }
@@ -210,17 +204,22 @@ func newTeam(p peer, callers int) *team {
 func (t *team) work(ctx context.Context, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, d+patience)
 	defer cancel()
-	end := time.Now().Add(d)
-	g, ctx := errgroup.WithContext(ctx)
-	for i := range t.callers {
-		g.Go(func() error { return t.callers[i].work(ctx, t.peer, end) })
-	}
-	return g.Wait()
+	return underOuterLock(ctx, t.peer, func(ctx context.Context) error {
+		end := time.Now().Add(d)
+		g, ctx := errgroup.WithContext(ctx)
+		for i := range t.callers {
+			g.Go(func() error { return t.callers[i].work(ctx, t.peer, end) })
+		}
+		return g.Wait()
+	})
 }
 
 func (c *caller) work(ctx context.Context, p peer, end time.Time) error {
+	ctx, cancel := context.WithCancel(ctx) // as for a connection, so that requests do not contend for one parent
+	defer cancel()
+	handle := func(ctx context.Context) error { return lockOnce(ctx, p, c.prefix+strconv.Itoa(c.next)) }
 	for start := time.Now(); start.Before(end); start = time.Now() {
-		err := lockOnce(ctx, p, c.names[c.next])
+		err := asRequest(ctx, c.frames, handle)
 		switch {
 		case err == nil:
 			c.took = append(c.took, time.Since(start))
@@ -229,7 +228,7 @@ func (c *caller) work(ctx context.Context, p peer, end time.Time) error {
 		default:
 			c.failed = append(c.failed, err)
 		}
-		c.next = (c.next + 1) % len(c.names)
+		c.next++
 	}
 	return nil
 }

@@ -146,12 +146,16 @@ func (f *fleet) request(ctx context.Context) {
 	n := f.names.Add(1)
 	waitCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if l, err := f.peers[n%fleetSize].acquire(waitCtx, strconv.FormatInt(n, 10)); err == nil {
-		if waitCtx.Err() == nil {
-			f.served.Add(1)
+	_ = callBelow(waitCtx, serviceFrames, func(waitCtx context.Context) error {
+		l, err := f.peers[n%fleetSize].acquire(waitCtx, strconv.FormatInt(n, 10))
+		if err != nil {
+			return err
 		}
-		_ = l.Release(ctx) // the work is done either way
-	}
+		if waitCtx.Err() == nil {
+			f.served.Add(1) // even if the release fails
+		}
+		return l.Release(ctx)
+	})
 }
 
 // warmUp makes enough concurrent requests to fill the clients' connection pools.

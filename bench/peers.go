@@ -43,6 +43,8 @@ type contestant struct {
 	sends  []string
 	open   func(addrs []string) (peer, error)
 	single bool // it works with one master only
+
+	extraFrames int // added to serviceFrames
 }
 
 // ours is this module's library.
@@ -68,7 +70,9 @@ var contestants = []contestant{
 	{name: "redislock v0.9", sends: []string{"evalsha", "eval"}, open: openRedislock, single: true},
 	{name: "rueidislock v1.0", sends: []string{"evalsha", "eval"}, open: openRueidislock, single: true},
 	{name: oursGuarded, sends: []string{"evalsha", "eval"}, open: openGuarded(), single: true},
-	{name: oursDo, sends: []string{"evalsha", "eval"}, open: openDo},
+	{name: oursDo, sends: []string{"evalsha", "eval"}, open: openDo(namedMutex)},
+	{name: "redlock, nested Do", sends: []string{"evalsha", "eval"}, open: openNestedDo},
+	{name: "rueidis's defaults", sends: []string{"set", "evalsha", "eval"}, open: openRedsyncOverDefaultRueidis},
 	{name: redsyncIncr, sends: []string{"set", "incr", "evalsha", "eval"}, open: openRedsyncWithToken},
 }
 
@@ -124,7 +128,7 @@ func (p redlockPeer) acquire(ctx context.Context, name string) (lock, error) {
 
 func (p redlockPeer) close() error { return p.client.Close() }
 
-// redsyncPeer is redsync with its default options, over one client with default options for each master.
+// redsyncPeer is redsync with its default options, over one client for each master.
 type redsyncPeer struct {
 	sync     *redsync.Redsync
 	closeAll func() error
@@ -150,10 +154,25 @@ func openRedsync(addrs []string) (peer, error) {
 
 // openRedsyncOverRueidis uses rueidis, which sends all commands that wait as one pipeline.
 func openRedsyncOverRueidis(addrs []string) (peer, error) {
+	return openRedsyncWithOptions(addrs, tunedRueidis)
+}
+
+// tunedRueidis selects one connection, whose longer pipelines are usually faster.
+func tunedRueidis(addr string) rueidis.ClientOption {
+	return rueidis.ClientOption{InitAddress: []string{addr}, PipelineMultiplex: -1, DisableCache: true, ForceSingleClient: true}
+}
+
+func openRedsyncOverDefaultRueidis(addrs []string) (peer, error) {
+	return openRedsyncWithOptions(addrs, func(addr string) rueidis.ClientOption {
+		return rueidis.ClientOption{InitAddress: []string{addr}}
+	})
+}
+
+func openRedsyncWithOptions(addrs []string, options func(addr string) rueidis.ClientOption) (peer, error) {
 	clients, pools := make([]rueidis.Client, len(addrs)), make([]redsyncredis.Pool, len(addrs))
 	for i, addr := range addrs {
 		var err error
-		if clients[i], err = rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}}); err != nil {
+		if clients[i], err = rueidis.NewClient(options(addr)); err != nil {
 			return nil, err // this ends the program
 		}
 		pools[i] = redsyncrueidis.NewPool(rueidiscompat.NewAdapter(clients[i]))

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// ratios returns redlock's throughput relative to the fastest of the others, for every setting.
+// ratios returns the throughput of Do relative to the fastest of the others, for every setting.
 func (all results) ratios() map[setting]float64 {
 	ratios := map[setting]float64{}
 	for s, by := range all {
-		ratios[s] = by[ours][rate] / by[fastest(by)][rate]
+		ratios[s] = by[oursDo][rate] / by[fastest(by)][rate]
 	}
 	return ratios
 }
@@ -35,7 +35,7 @@ func (p *plan) draw(ratios map[setting]float64) error {
 	var svg strings.Builder
 	fmt.Fprintf(&svg, `<svg xmlns="http://www.w3.org/2000/svg" width="640" height="%d" font-family="sans-serif" font-size="13">
 <rect width="100%%" height="100%%" fill="white"/>
-<text x="10" y="20">Throughput of redlock relative to the fastest peer (higher is better)</text>
+<text x="10" y="20">Throughput of redlock.Do relative to the fastest peer (higher is better)</text>
 <g transform="translate(0 48)" fill="#666"><text x="10">masters</text><text x="75">callers</text><text x="130">round trip</text>
 <text x="%.1f" text-anchor="middle">equal</text></g>
 `, bottom+10, barLeft+unit)

@@ -17,15 +17,40 @@ type doer interface {
 }
 
 // doPeer is redlock.Do with a function that returns at once.
-type doPeer struct{ redlockPeer }
+type doPeer struct {
+	redlockPeer
+	newLock namedLockFactory
+}
 
-func openDo(addrs []string) (peer, error) {
-	p, err := newRedlockPeer(addrs)
-	return doPeer{p}, err
+type namedLockFactory func(c *redlock.Client, name string) redlock.Locker
+
+func namedMutex(c *redlock.Client, name string) redlock.Locker { return c.Mutex(name) }
+
+func openDo(newLock namedLockFactory) func(addrs []string) (peer, error) {
+	return func(addrs []string) (peer, error) {
+		p, err := newRedlockPeer(addrs)
+		return doPeer{p, newLock}, err
+	}
 }
 
 func (p doPeer) do(ctx context.Context, name string) error {
-	return redlock.Do(ctx, p.client.Mutex(name), func(context.Context) error { return nil })
+	return redlock.Do(ctx, p.newLock(p.client, name), func(context.Context) error { return nil })
+}
+
+// nestedPeer is a doPeer whose callers all run under one outer lock, as the workers of a leader do.
+type nestedPeer struct{ doPeer }
+
+func openNestedDo(addrs []string) (peer, error) {
+	p, err := newRedlockPeer(addrs)
+	return nestedPeer{doPeer{p, namedMutex}}, err
+}
+
+// underOuterLock calls fn under the outer lock of p, if it has one.
+func underOuterLock(ctx context.Context, p peer, fn func(context.Context) error) error {
+	if nested, ok := p.(nestedPeer); ok {
+		return redlock.Do(ctx, nested.client.Mutex("leader"), fn)
+	}
+	return fn(ctx)
 }
 
 // tokenPeer is redsync over rueidis, followed by an INCR on the first master for a fencing token.
@@ -35,7 +60,7 @@ type tokenPeer struct {
 }
 
 func openRedsyncWithToken(addrs []string) (peer, error) {
-	counters, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: addrs[:1]})
+	counters, err := rueidis.NewClient(tunedRueidis(addrs[0]))
 	if err != nil {
 		return nil, err
 	}

@@ -135,7 +135,7 @@ func TestAcquire_NoQuorumWithMajorityDown(t *testing.T) {
 					if l != nil || time.Since(began) > locktest.NodeTimeout {
 						t.Errorf("lease %v after %v", l, time.Since(began))
 					}
-					locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded, context.Canceled)
+					locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired, context.DeadlineExceeded, context.Canceled))
 				})
 			})
 		}
@@ -207,7 +207,7 @@ func TestAcquire_RecoversFromLostReplies(t *testing.T) {
 		c := cl.Client()
 		c.Inject(locktest.Only(node.Acquire, locktest.DropReply))
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 		cl.WantFree()
 		locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, cl.Client().Mutex("a")) })
 	})
@@ -221,7 +221,7 @@ func TestAcquire_NotReentrant(t *testing.T) {
 		if l != nil {
 			t.Error("acquired a held mutex")
 		}
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 	})
 }
 
@@ -384,7 +384,7 @@ func TestAcquire_RespectsForeignKey(t *testing.T) {
 	locktest.Release(t, l)
 	servers[1].DB.Set(t.Context(), "lock:x", "foreign", 0)
 	_, err := c.Mutex("x").TryAcquire(t.Context())
-	locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 	if !strings.Contains(err.Error(), "without a time limit") {
 		t.Errorf("the error does not report the missing expiry: %v", err)
 	}

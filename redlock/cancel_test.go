@@ -23,7 +23,7 @@ func TestCancel_BeforeCallSendsNothing(t *testing.T) {
 				if l != nil {
 					t.Fatal("acquired with a canceled context")
 				}
-				locktest.WantErr(t, err, context.Canceled, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrNotAcquired, redlock.ErrNoQuorum))
 				locktest.WantErr(t, err, errCause)
 			}
 		}
@@ -57,7 +57,7 @@ func TestCancel_EndsWaitImmediately(t *testing.T) {
 				time.AfterFunc(time.Second, func() { cancel(errCause) })
 				locktest.WantElapsed(t, time.Second, func() {
 					_, err := m.Acquire(ctx)
-					locktest.WantErr(t, err, context.Canceled, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted)
+					locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted))
 					locktest.WantErr(t, err, errCause)
 					locktest.WantErr(t, err, test.class)
 				})
@@ -65,7 +65,7 @@ func TestCancel_EndsWaitImmediately(t *testing.T) {
 				defer cancelDeadline()
 				locktest.WantElapsed(t, time.Second, func() {
 					_, err := m.Acquire(deadline)
-					locktest.WantErr(t, err, context.DeadlineExceeded, redlock.ErrWaitExpired, context.Canceled)
+					locktest.WantErr(t, err, context.DeadlineExceeded, locktest.Not(redlock.ErrWaitExpired, context.Canceled))
 					locktest.WantErr(t, err, test.class)
 				})
 				cl.WantLocks(before)
@@ -146,7 +146,7 @@ func TestCancel_DuringBootstrapIsNoOutage(t *testing.T) {
 					defer cancel()
 					time.AfterFunc(after, func() { test.end(c, cancel) })
 					_, err := c.Mutex("a").TryAcquire(ctx)
-					locktest.WantErr(t, err, test.want, redlock.ErrNoQuorum)
+					locktest.WantErr(t, err, test.want, locktest.Not(redlock.ErrNoQuorum))
 				})
 			})
 		}

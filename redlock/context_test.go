@@ -44,7 +44,7 @@ func TestDeadlock_CountsPermitOfLargerSemaphore(t *testing.T) {
 		locktest.WantErr(t, redlock.Do(t.Context(), c.Semaphore("m", 2), func(ctx context.Context) error {
 			locktest.Release(t, first)
 			return redlock.Do(ctx, c.Semaphore("m", 1, redlock.WithWait(time.Second)), locktest.Noop)
-		}), redlock.ErrWouldDeadlock, redlock.ErrWaitExpired)
+		}), redlock.ErrWouldDeadlock, locktest.Not(redlock.ErrWaitExpired))
 	})
 }
 
@@ -114,7 +114,7 @@ func TestWithoutLease_DisablesDeadlockCheck(t *testing.T) {
 				t.Error("the context still carries the lease")
 			}
 			return redlock.Do(redlock.WithoutLease(ctx), m, locktest.Noop)
-		}), redlock.ErrWaitExpired, redlock.ErrWouldDeadlock)
+		}), redlock.ErrWaitExpired, locktest.Not(redlock.ErrWouldDeadlock))
 	})
 }
 

@@ -197,7 +197,7 @@ func TestResume_TellsHeldFromFree(t *testing.T) {
 
 			locktest.Release(t, running)
 			_, err = m.Resume(t.Context(), handle)
-			locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrHeld)
+			locktest.WantErr(t, err, redlock.ErrLeaseLost, locktest.Not(redlock.ErrHeld))
 		})
 	}
 }
@@ -219,7 +219,7 @@ func TestResume_ReplacesCopies(t *testing.T) {
 				time.Sleep(l.Validity() + time.Second)
 				cl.RollingRestart(0, 1) // which would copy what is left in the indexes
 				_, err = cl.Client().Group(names).Resume(t.Context(), handle)
-				locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrHeld)
+				locktest.WantErr(t, err, redlock.ErrLeaseLost, locktest.Not(redlock.ErrHeld))
 				locktest.WantTry(t, cl.Client().Group(names), nil)
 			})
 		})
@@ -321,6 +321,6 @@ func mustDetach(t *testing.T, l *redlock.Lease) string {
 func wantResume(t *testing.T, m *redlock.Mutex, handle string, want error) *redlock.Lease {
 	t.Helper()
 	l, err := m.Resume(t.Context(), handle)
-	locktest.WantErr(t, err, want, redlock.ErrNotAcquired)
+	locktest.WantErr(t, err, want, locktest.Not(redlock.ErrNotAcquired))
 	return l
 }

@@ -230,7 +230,7 @@ func TestDo_PropagatesCancellation(t *testing.T) {
 				return ctx.Err()
 			})
 		})
-		locktest.WantErr(t, body, context.Canceled, redlock.ErrLeaseLost)
+		locktest.WantErr(t, body, context.Canceled, locktest.Not(redlock.ErrLeaseLost))
 		cl.WantFree()
 	})
 }
@@ -245,7 +245,7 @@ func TestDo_JoinsReleaseError(t *testing.T) {
 				cl.Nodes[1].Stop()
 				return body
 			})
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
 			if body != nil && !errors.Is(err, body) {
 				t.Errorf("%v does not wrap the function's error", err)
 			}

@@ -54,7 +54,7 @@ func TestError_ListsVotesInOrder(t *testing.T) {
 		c.Links[1].Inject(locktest.Reply(node.Failed(locktest.ErrReplyLost, false)))
 		cl.Nodes[2].Freeze()
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 		var e *redlock.Error
 		if !errors.As(err, &e) || len(e.Votes) != 3 {
 			t.Fatalf("%#v", err)

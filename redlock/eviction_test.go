@@ -117,7 +117,7 @@ func TestEviction_PartialLockIsRepaired(t *testing.T) {
 					for i := range cl.Nodes {
 						locktest.Evict(cl.Nodes[i:i+1], suffix)
 						_, err := rival.TryAcquire(t.Context())
-						locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+						locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 						time.Sleep(1300 * ms)
 						for _, l := range leases {
 							if err := l.Verify(t.Context()); err != nil {

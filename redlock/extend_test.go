@@ -121,7 +121,7 @@ func TestExtend_InvalidDuration(t *testing.T) {
 		c := cl.Client()
 		l := locktest.Acquire(t, c.Mutex("a"))
 		for _, d := range []time.Duration{0, -1, -time.Hour, 30, redlock.MinDuration - 1, -forever} {
-			locktest.WantErr(t, l.Extend(t.Context(), d), redlock.ErrInvalid, redlock.ErrLeaseLost)
+			locktest.WantErr(t, l.Extend(t.Context(), d), redlock.ErrInvalid, locktest.Not(redlock.ErrLeaseLost))
 		}
 		if n := len(c.Sent(node.Extend)); n != 0 {
 			t.Errorf("%d extensions were sent", n)
@@ -134,7 +134,7 @@ func TestExtend_MaxDurationDoesNotOverflow(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		if err := l.Extend(t.Context(), forever); err != nil {
-			locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrLeaseLost)
+			locktest.WantErr(t, err, redlock.ErrInvalid, locktest.Not(redlock.ErrLeaseLost))
 		}
 		time.Sleep(time.Second)
 		if l.Validity() < locktest.Validity(ttl)-time.Second {
@@ -209,7 +209,7 @@ func TestExtend_PermanentErrorFailsFast(t *testing.T) {
 		c.Inject(locktest.Reply(node.Failed(denied, true)))
 		var err error
 		locktest.WantElapsed(t, 0, func() { err = l.Extend(t.Context(), ttl) })
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
 		locktest.WantErr(t, err, denied)
 		locktest.WantHeld(t, l, locktest.Validity(ttl))
 	})
@@ -223,7 +223,7 @@ func TestExtend_HonorsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		locktest.WantElapsed(t, time.Second, func() {
-			locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, redlock.ErrLeaseLost)
+			locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded, locktest.Not(redlock.ErrLeaseLost))
 		})
 		locktest.WantHeld(t, l, locktest.Validity(ttl)-time.Second)
 		c.Inject(nil)
@@ -370,7 +370,7 @@ func TestExtend_DoesNotMutateObservedError(t *testing.T) {
 		locktest.WantErr(t, l.Extend(ctx, ttl), context.DeadlineExceeded)
 		for _, e := range locktest.FilterEvents[redlock.ExtendEvent](rec.Since(0)) {
 			if x, ok := e.(redlock.ExtendEvent); ok {
-				locktest.WantErr(t, x.Err, redlock.ErrNoQuorum, context.DeadlineExceeded)
+				locktest.WantErr(t, x.Err, redlock.ErrNoQuorum, locktest.Not(context.DeadlineExceeded))
 			}
 		}
 	})
@@ -409,7 +409,7 @@ func TestExtend_NoRepairAfterMajorityLoss(t *testing.T) {
 	locktest.WantErr(t, l.Extend(context.Background(), time.Minute), redlock.ErrLeaseLost)
 	locktest.WantErr(t, context.Cause(l.Context()), redlock.ErrLeaseLost)
 	locktest.AwaitNoLeaks(t, servers)
-	locktest.WantErr(t, l.Release(context.Background()), redlock.ErrLeaseLost, redlock.ErrReleased)
+	locktest.WantErr(t, l.Release(context.Background()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased))
 }
 
 func TestExtend_InterruptedRetryKeepsOutage(t *testing.T) {

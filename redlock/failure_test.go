@@ -75,7 +75,7 @@ func TestFailure_HungMajorityIsOutage(t *testing.T) {
 	defer servers[0].Thaw()
 	defer servers[1].Thaw()
 	_, err := c.Mutex("x").TryAcquire(t.Context())
-	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
+	locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired, context.DeadlineExceeded))
 	redistest.Eventually(t, "the live node's grant is rolled back", func() bool { return len(servers[2].Keys("lock:x")) == 0 })
 }
 
@@ -128,8 +128,8 @@ func TestFailure_PermanentOnMajorityFailsFast(t *testing.T) {
 			urls, seen := tt.make(t)
 			c := locktest.OpenURLs(t, urls)
 			_, err := c.Mutex("x", redlock.WithWait(time.Minute)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, redlock.ErrWaitExpired,
-				context.DeadlineExceeded)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired, redlock.ErrWaitExpired,
+				context.DeadlineExceeded))
 			var fromRedis redis.Error
 			if !errors.As(err, &fromRedis) || !strings.Contains(err.Error(), tt.code) {
 				t.Errorf("reply %s is missing from %v", tt.code, err)
@@ -220,7 +220,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 				tt.begin(s)
 			}
 			_, err := c.Mutex("x").TryAcquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 			if !strings.Contains(err.Error(), tt.code) {
 				t.Errorf("the servers' reply is missing from %v", err)
 			}
@@ -269,7 +269,7 @@ func TestFailure_NamesUnreachableHosts(t *testing.T) {
 	t.Parallel() // go-redis may log its last dial afterwards, which must not reach TestFailure_NotLoggedByGoRedis
 	host := "127.0.0.1:" + redistest.FreePort(t)
 	_, err := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host}).Mutex("x").TryAcquire(t.Context())
-	locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired, context.DeadlineExceeded)
+	locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired, context.DeadlineExceeded))
 	locktest.WantErr(t, err, syscall.ECONNREFUSED)
 	if !strings.Contains(err.Error(), host) || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("%v does not name %s, or names a password", err, host)

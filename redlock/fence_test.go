@@ -227,7 +227,7 @@ func TestFence_SlowCheckIsContention(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
 		_, err := m.Acquire(ctx)
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 	})
 }
 

@@ -74,7 +74,7 @@ func TestLead_CampaignsAfterLoss(t *testing.T) {
 					time.Sleep(time.Minute) // slow to stop
 					return errors.New("what comes of a loss")
 				})
-				locktest.WantErr(t, err, errBody, redlock.ErrLeaseLost)
+				locktest.WantErr(t, err, errBody, locktest.Not(redlock.ErrLeaseLost))
 				if runs != 4 {
 					t.Errorf("led %d times", runs)
 				}
@@ -379,7 +379,7 @@ func TestLead_ReturnsBadNameAfterQuorum(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		err := redlock.Lead(ctx, c.Group([]string{"a", "b"}), locktest.Noop)
 		cancel()
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(context.DeadlineExceeded))
 		_ = c.Close()
 		blame := locktest.FilterEvents[redlock.NodeEvent](events.Events)
 		if !strings.Contains(err.Error(), reply) || len(blame) > 0 {

@@ -103,7 +103,7 @@ func TestList_HungServerTimesOut(t *testing.T) {
 	defer sentinel.Thaw()
 	for _, db := range []*redis.Client{master.DB, db} {
 		_, err := newSingleMaster(t, db, redlock.WithNodeTimeout(locktest.NodeTimeout)).List(t.Context(), "")
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded, context.Canceled)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(context.DeadlineExceeded, context.Canceled))
 	}
 }
 

@@ -125,7 +125,7 @@ func TestList_Errors(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/4)
 		defer cancel()
 		_, err = c.List(ctx, "")
-		locktest.WantErr(t, err, context.DeadlineExceeded, redlock.ErrNoQuorum)
+		locktest.WantErr(t, err, context.DeadlineExceeded, locktest.Not(redlock.ErrNoQuorum))
 
 		_ = c.Close()
 		_, err = c.List(t.Context(), "")

@@ -171,7 +171,7 @@ func TestLocalQueue_TimeoutReportsOutage(t *testing.T) {
 			n.Freeze()
 		}
 		for _, err := range acquireWithTimeouts(t, cl.Client(), 80*ms, 60*ms) {
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 		}
 	})
 }
@@ -204,7 +204,7 @@ func wantLastingOutage(t *testing.T, m *redlock.Mutex) {
 	for i := range 20 {
 		callers.Go(func() {
 			if _, err := m.Acquire(t.Context()); i > 10 {
-				locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+				locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 			}
 		})
 		time.Sleep(20 * ms)
@@ -221,7 +221,7 @@ func TestLocalQueue_TimeoutReportsContention(t *testing.T) {
 		errs := acquireWithTimeouts(t, cl.Client(), time.Second, 30*ms, 30*ms)
 		locktest.WantErr(t, errs[0], nil)
 		for _, err := range errs[1:] {
-			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestLocalQueue_TimeoutReportsHolderDespiteLeftover(t *testing.T) {
 		locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
 		cl.Nodes[2].Delay(5 * ms)
 		_, err := newLock(cl.Client().Client, redlock.WithWait(7*time.Second)).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
 	})
 }
 

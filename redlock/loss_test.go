@@ -24,7 +24,7 @@ func TestDo_LossNeverMatchesCanceled(t *testing.T) {
 				<-ctx.Done()
 				return lastStep(ctx, lease)
 			})
-			locktest.WantErr(t, err, redlock.ErrLeaseLost, context.Canceled)
+			locktest.WantErr(t, err, redlock.ErrLeaseLost, locktest.Not(context.Canceled))
 		}
 	})
 }

@@ -72,7 +72,7 @@ func TestNames_ValidatedBeforeSend(t *testing.T) {
 			_, err := m.Acquire(t.Context())
 			_, err2 := m.TryAcquire(t.Context())
 			for _, err := range []error{err, err2} {
-				locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, redlock.ErrInvalid, locktest.Not(redlock.ErrNotAcquired, redlock.ErrNoQuorum))
 				locktest.WantErr(t, err, redlock.ErrInvalidName)
 				if !strings.Contains(err.Error(), test.substrings) {
 					t.Errorf("%v does not contain %q", err, test.substrings)
@@ -335,7 +335,7 @@ func threeNodes() []node.Node {
 
 func wantInvalid(t *testing.T, err error, substrings []string) {
 	t.Helper()
-	locktest.WantErr(t, err, redlock.ErrInvalid, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+	locktest.WantErr(t, err, redlock.ErrInvalid, locktest.Not(redlock.ErrNotAcquired, redlock.ErrNoQuorum))
 	for _, s := range substrings {
 		if !strings.Contains(err.Error(), s) {
 			t.Errorf("%v does not contain %s", err, s)

@@ -82,7 +82,7 @@ func TestLocalQueue_ForgetsHolderInLastingSplit(t *testing.T) {
 		}
 		wg.Wait()
 		locktest.WantErr(t, errs[0], redlock.ErrHeld)
-		locktest.WantErr(t, errs[len(errs)-1], redlock.ErrUndecided, redlock.ErrHeld)
+		locktest.WantErr(t, errs[len(errs)-1], redlock.ErrUndecided, locktest.Not(redlock.ErrHeld))
 	})
 }
 
@@ -92,15 +92,15 @@ func TestErrHeld_IsOnlyAboutThisLock(t *testing.T) {
 		c := cl.Client()
 		locktest.Acquire(t, c.Mutex("held"))
 		_, held := c.Mutex("held").TryAcquire(t.Context())
-		locktest.WantErr(t, held, redlock.ErrHeld, redlock.ErrUndecided)
+		locktest.WantErr(t, held, redlock.ErrHeld, locktest.Not(redlock.ErrUndecided))
 
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(held)
 		_, err := c.Mutex("free").Acquire(ctx)
-		locktest.WantErr(t, err, context.Canceled, redlock.ErrHeld)
+		locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrHeld))
 
 		_, err = c.Mutex("free", redlock.WithFence(failingGuard{held})).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotFenced, redlock.ErrHeld)
+		locktest.WantErr(t, err, redlock.ErrNotFenced, locktest.Not(redlock.ErrHeld))
 	})
 }
 

@@ -41,7 +41,7 @@ func TestWaitReady_Stops(t *testing.T) {
 		locktest.WantElapsed(t, time.Minute, func() { err = c.WaitReady(ctx) })
 		locktest.WantErr(t, err, context.DeadlineExceeded)
 		locktest.WantErr(t, err, redlock.ErrNoQuorum)
-		locktest.WantErr(t, c.WaitReady(ctx), context.DeadlineExceeded, redlock.ErrNoQuorum)
+		locktest.WantErr(t, c.WaitReady(ctx), context.DeadlineExceeded, locktest.Not(redlock.ErrNoQuorum))
 
 		time.AfterFunc(time.Minute, func() { _ = c.Close() })
 		locktest.WantErr(t, c.WaitReady(t.Context()), redlock.ErrClosed)
@@ -55,7 +55,7 @@ func TestWaitReady_GivesUpOnWrongPassword(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	err := c.WaitReady(ctx)
-	locktest.WantErr(t, err, redlock.ErrNoQuorum, context.DeadlineExceeded)
+	locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(context.DeadlineExceeded))
 	if !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Error(err)
 	}
@@ -88,7 +88,7 @@ func TestWaitReady_GivesUpWithoutPermission(t *testing.T) {
 			c := locktest.OpenURLs(t, urlsAs("job:p", servers[:tt.masters]), redlock.WithRestartGuard(tt.guard))
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()
-			locktest.WantErr(t, c.WaitReady(ctx), tt.want, context.DeadlineExceeded)
+			locktest.WantErr(t, c.WaitReady(ctx), tt.want, locktest.Not(context.DeadlineExceeded))
 		})
 	}
 }

@@ -57,7 +57,7 @@ func TestRelease_Idempotent(t *testing.T) {
 		locktest.Release(t, l)
 		next := locktest.Acquire(t, c.Mutex("a"))
 		calls := c.Links[0].Calls()
-		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrReleased, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrReleased, locktest.Not(redlock.ErrLeaseLost, redlock.ErrNoQuorum))
 		if n := c.Links[0].Calls(); n != calls {
 			t.Errorf("the second release sent %d calls", n-calls)
 		}
@@ -103,7 +103,7 @@ func TestRelease_ExpiredLeaseReportsLoss(t *testing.T) {
 			n.Freeze()
 		}
 		time.Sleep(ttl + time.Second)
-		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased) }); d > locktest.NodeTimeout {
+		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased)) }); d > locktest.NodeTimeout {
 			t.Errorf("took %v", d)
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
@@ -129,7 +129,7 @@ func TestRelease_PreservesNextHolder(t *testing.T) {
 				l := locktest.Acquire(t, cl.Client().Mutex("a"))
 				test.lose(t, cl, l)
 				next := locktest.Acquire(t, cl.Client().Mutex("a", redlock.WithTTL(time.Minute)))
-				locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased)
+				locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased))
 				locktest.WantEnded(t, l, test.cause)
 				locktest.WantErr(t, next.Verify(t.Context()), nil)
 				cl.WantLocks(3)
@@ -159,7 +159,7 @@ func TestRelease_ReportsMajorityLoss(t *testing.T) {
 	locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
 		l := locktest.Acquire(t, cl.Client().Mutex("a"))
 		locktest.DeleteLocks(t, cl.Majority(), l)
-		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, redlock.ErrReleased, redlock.ErrNoQuorum)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased, redlock.ErrNoQuorum))
 		locktest.WantEnded(t, l, redlock.ErrReleased) // the lease was released before the loss was found
 		cl.WantFree()
 	})
@@ -208,7 +208,7 @@ func TestRelease_FreesLockDespiteLostReplies(t *testing.T) {
 		c := cl.Client()
 		l := locktest.Acquire(t, c.Mutex("a"))
 		c.Inject(locktest.DropReply)
-		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum, redlock.ErrLeaseLost)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
 		c.Inject(nil)
 		next := locktest.Acquire(t, c.Mutex("a"))
 		time.Sleep(ttl / 2) // background retries must not affect the next lease
@@ -256,7 +256,7 @@ func TestRelease_NotUndoneByExtend(t *testing.T) {
 		released := make(chan error, 1)
 		go func() { released <- l.Release(t.Context()) }()
 		synctest.Wait()
-		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased, redlock.ErrLeaseLost)
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), redlock.ErrReleased, locktest.Not(redlock.ErrLeaseLost))
 		locktest.WantErr(t, <-released, nil)
 		locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrReleased)
 		cl.WantFree()
@@ -272,7 +272,7 @@ func TestRelease_RacesWithExpiry(t *testing.T) {
 			}
 			time.Sleep(l.Validity() - early)
 			if err := l.Release(t.Context()); err != nil {
-				locktest.WantErr(t, err, redlock.ErrLeaseLost, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, redlock.ErrLeaseLost, locktest.Not(redlock.ErrNoQuorum))
 			}
 			locktest.WantEnded(t, l, nil)
 			time.Sleep(locktest.NodeTimeout)

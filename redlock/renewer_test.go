@@ -403,7 +403,7 @@ func TestAutoExtend_RepairsEveryPrimitive(t *testing.T) {
 							}
 						}
 						_, err := rival(t.Context())
-						locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+						locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 					}
 					for _, l := range leases {
 						locktest.Release(t, l)

@@ -80,13 +80,13 @@ func TestRetry_StopsAtFirstLimit(t *testing.T) {
 		m := cl.Client(redlock.WithRetry(policy))
 		locktest.WantElapsed(t, 2500*time.Millisecond, func() {
 			_, err := m.Mutex("a", redlock.WithWait(2500*time.Millisecond)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrWaitExpired, redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum,
-				context.DeadlineExceeded)
+			locktest.WantErr(t, err, redlock.ErrWaitExpired, locktest.Not(redlock.ErrAttemptsExhausted, redlock.ErrNoQuorum,
+				context.DeadlineExceeded))
 			locktest.WantErr(t, err, redlock.ErrNotAcquired)
 		})
 		d := locktest.Elapsed(func() {
 			_, err := m.Mutex("a", redlock.WithWait(time.Hour)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
+			locktest.WantErr(t, err, redlock.ErrAttemptsExhausted, locktest.Not(redlock.ErrWaitExpired))
 		})
 		if d < 3900*time.Millisecond || d > 4100*time.Millisecond {
 			t.Errorf("five attempts took %v", d)
@@ -106,7 +106,7 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 			}
 			start := time.Now()
 			_, err := newLock(c.Client, redlock.WithRetry(redlock.RetryPolicy{Attempts: 8, Delay: time.Second})).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
 			if d := time.Since(start); d < 7*time.Second/2 {
 				t.Errorf("8 attempts, at least half a second apart, took %v", d)
 			}
@@ -115,7 +115,7 @@ func TestRetry_AwaitsQuorumOfEvenMasters(t *testing.T) {
 				master.Freeze()
 			}
 			_, err = newLock(c.Client, redlock.WithWait(5*time.Second)).Acquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 		})
 	}
 }
@@ -128,7 +128,7 @@ func TestRetry_MinHoldOnHalfIsNoQuorum(t *testing.T) {
 		c.Links[2].Inject(locktest.Disconnect)
 		c.Links[3].Inject(locktest.DropReply)
 		_, err := c.Mutex("a", redlock.WithWait(time.Second)).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNoQuorum, redlock.ErrNotAcquired)
+		locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
 	})
 }
 
@@ -140,7 +140,7 @@ func TestRetry_AwaitsMajorityOfRefusals(t *testing.T) {
 		locktest.Acquire(t, newLock(holder.Client, redlock.WithTTL(time.Minute)))
 		c.Links[3].Inject(locktest.Latency(ms))
 		_, err := newLock(c.Client, redlock.WithWait(7*time.Second)).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
 	})
 }
 

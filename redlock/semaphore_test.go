@@ -190,7 +190,7 @@ func TestSemaphore_GrantsExactlyLimit(t *testing.T) {
 				}
 				s := cl.Client().Semaphore("a", test.permits)
 				_, err := s.TryAcquire(t.Context())
-				locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrNoQuorum)
+				locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrNoQuorum))
 				locktest.Release(t, leases[0])
 				_ = leases[0].Release(t.Context()) // a second release frees no extra permit
 				time.Sleep(200 * ms)

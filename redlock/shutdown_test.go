@@ -128,7 +128,7 @@ func TestClose_UnblocksWaiters(t *testing.T) {
 					wg.Go(func() {
 						locktest.WantElapsed(t, time.Second, func() {
 							_, err := c.Mutex("a").Acquire(t.Context())
-							locktest.WantErr(t, err, redlock.ErrClosed, context.Canceled)
+							locktest.WantErr(t, err, redlock.ErrClosed, locktest.Not(context.Canceled))
 						})
 					})
 				}
@@ -252,7 +252,7 @@ func TestClose_DuringReleaseOrExtend(t *testing.T) {
 				time.Sleep(locktest.NodeTimeout / 4)
 				locktest.WantErr(t, c.Close(), nil)
 				if err := <-got; err != nil {
-					locktest.WantErr(t, err, redlock.ErrClosed, redlock.ErrLeaseLost)
+					locktest.WantErr(t, err, redlock.ErrClosed, locktest.Not(redlock.ErrLeaseLost))
 				}
 				locktest.WantEnded(t, l, nil)
 				cl.WantFree()

@@ -437,7 +437,7 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			_, err := c.Mutex("a").TryAcquire(ctx)
 			cancel()
-			locktest.WantErr(t, err, redlock.ErrUndecided, redlock.ErrNoQuorum)
+			locktest.WantErr(t, err, redlock.ErrUndecided, locktest.Not(redlock.ErrNoQuorum))
 			time.Sleep(locktest.NodeTimeout) // until the rollback has ended
 		}
 	})
@@ -451,7 +451,7 @@ func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
 		cl.Nodes[2].Stop()
 		m := cl.Client().Mutex("a", redlock.WithWait(time.Second))
 		_, err := m.Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
 		_, err = m.Acquire(t.Context())
 		locktest.WantErr(t, err, redlock.ErrUndecided)
 	})
@@ -507,7 +507,7 @@ func TestTry_OneRoundIfHolderIsKnown(t *testing.T) {
 		c := cl.Client()
 		locktest.WantElapsed(t, 0, func() {
 			_, err := c.Mutex("a").TryAcquire(t.Context())
-			locktest.WantErr(t, err, redlock.ErrNotAcquired, redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired)
+			locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrAttemptsExhausted, redlock.ErrWaitExpired))
 		})
 		if n := len(c.Sent(node.Acquire)); n != 1 {
 			t.Errorf("%d attempts", n)

@@ -73,7 +73,7 @@ func TestResume_NamesHolderAfterFailedRelease(t *testing.T) {
 		failReleases(c, ttl/2)
 		locktest.WantErr(t, resumed.Release(t.Context()), redlock.ErrNoQuorum)
 		_, err = c.Mutex("a").Resume(t.Context(), handle)
-		locktest.WantErr(t, err, redlock.ErrHeld, redlock.ErrUndecided)
+		locktest.WantErr(t, err, redlock.ErrHeld, locktest.Not(redlock.ErrUndecided))
 		time.Sleep(ttl)
 	})
 }

@@ -3,6 +3,7 @@ package locktest
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -34,13 +35,19 @@ func Release(t testing.TB, l *redlock.Lease) {
 	}
 }
 
-// WantErr fails the test unless err matches want and none of not. A nil want requires success.
-func WantErr(t testing.TB, err, want error, not ...error) {
+// Excluded lists errors that must not match.
+type Excluded []error
+
+// Not makes [WantErr] reject an error that matches any of errs.
+func Not(errs ...error) Excluded { return errs }
+
+// WantErr fails the test unless err matches want and nothing that is excluded. A nil want requires success.
+func WantErr(t testing.TB, err, want error, excluded ...Excluded) {
 	t.Helper()
 	if !errors.Is(err, want) {
 		t.Fatalf("error %v, want %v", err, want)
 	}
-	for _, n := range not {
+	for _, n := range slices.Concat(excluded...) {
 		if errors.Is(err, n) {
 			t.Fatalf("error %v must not match %v", err, n)
 		}

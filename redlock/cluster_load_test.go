@@ -54,6 +54,7 @@ func runClusterFleet(t *testing.T, shard *redistest.MeteredServer, clients int, 
 }
 
 func TestCluster_KeepsLeasesInSpike(t *testing.T) {
+	locktest.SkipIfShort(t)
 	const capacity = 150 // locks per second
 	do := withDeadline(time.Second, overloadLocks["mutex"])
 	for name, open := range map[string]clusterOpener{"URL": openLikeURL, "own client": openOwnCluster} {

@@ -198,6 +198,7 @@ func TestLoad_ManyLeasesOverSlowLinks(t *testing.T) {
 
 // The waiters' polls keep the client at its in-flight limit. With half of it, the new callers need 12 round trips.
 func TestLoad_WaitersDoNotStarveNewCallers(t *testing.T) {
+	locktest.SkipIfShort(t)
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		const callers, roundTrip = 3000, 200 * ms
 		owner, busy := cl.Client(), cl.Client(redlock.WithNodeTimeout(time.Second))

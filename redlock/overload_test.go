@@ -97,6 +97,7 @@ func TestOverload_ServesManyClients(t *testing.T) {
 
 // After a calm, every client has its spare places, and all of them fill at once.
 func TestOverload_RecoversFromSpike(t *testing.T) {
+	locktest.SkipIfShort(t)
 	clients, do := locktest.Size(200, 50), withDeadline(time.Second, overloadLocks["mutex"])
 	for _, tt := range []struct {
 		perClient int // the capacity
@@ -125,6 +126,7 @@ func TestOverload_RecoversFromSpike(t *testing.T) {
 
 // The window lets round trips reach the node timeout, which must not fail the calls that bypass it.
 func TestOverload_KeepsOtherCallsWorking(t *testing.T) {
+	locktest.SkipIfShort(t)
 	runFleet(t, 1, 3, func(t *testing.T, fl *fleet) {
 		c := fl.clients[0]
 		lease := locktest.Acquire(t, c.Mutex("job", redlock.WithTTL(time.Minute)))
@@ -402,6 +404,7 @@ func TestOverload_SubscribesAfterSecondFailure(t *testing.T) {
 }
 
 func TestRenewal_LosesOnlySurplus(t *testing.T) {
+	locktest.SkipIfShort(t)
 	for _, clients := range locktest.Cases(1, 3) {
 		capacity := 60 * clients              // extensions per second
 		onSchedule := 3.3 * float64(capacity) // leases that are extended every third of the TTL
@@ -422,6 +425,7 @@ func TestRenewal_LosesOnlySurplus(t *testing.T) {
 }
 
 func TestRenewal_WarnsEveryLeaseOfOutage(t *testing.T) {
+	locktest.SkipIfShort(t)
 	const leases = 1500
 	runFleet(t, 1, 1, func(t *testing.T, fl *fleet) {
 		var events locktest.Recorder

@@ -14,6 +14,7 @@ import (
 
 // One client reaches only one of three nodes.
 func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	for _, reachable := range []int{1, 0} {
 		t.Run(fmt.Sprint("reaches ", reachable), func(t *testing.T) {
@@ -63,6 +64,7 @@ func TestPartition_MinorityClientDoesNotBlockOthers(t *testing.T) {
 // One client receives wakeups, but its replies from a majority are lost or late, so it takes locks unknowingly. It must
 // leave the queue and back off (200 ms to 5 s) while the others proceed.
 func TestPartition_LostRepliesDoNotBlockOthers(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	for name, bad := range map[string]struct {
 		healthyLinks int
@@ -151,6 +153,7 @@ func wantAcquiresBehind(
 
 // Many callers reach only a minority, which they occupy in turn. Another client's quorum needs it.
 func TestPartition_ManyCutOffCallersDoNotBlockOthers(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range locktest.Size(locktest.SelectedKinds(), []string{"mutex", "fair", "one permit"}) {
 		newLock := locktest.ExclusiveKinds[name]

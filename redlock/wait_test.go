@@ -353,6 +353,7 @@ func TestWaiters_ServedAtAnyClusterSize(t *testing.T) {
 
 // Nearby clients must not starve one whose latency exceeds the reservation time.
 func TestWaiters_DistantClientDoesNotStarve(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	for _, rtt := range locktest.Cases(150*ms, 60*ms, 350*ms) {
 		t.Run(rtt.String(), func(t *testing.T) {
@@ -432,6 +433,7 @@ func TestWaiters_LongWaitSendsFewCommands(t *testing.T) {
 }
 
 func TestWaiters_ServedSoonAfterOutage(t *testing.T) {
+	locktest.SkipIfShort(t)
 	t.Parallel()
 	for name, outage := range map[string]struct {
 		down       int

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -19,11 +20,15 @@ type Clock struct {
 	file *os.File
 }
 
-// StartStill starts a server whose wall clock, which governs key expiry, is stopped at now. It requires a C compiler.
+// StartStill starts a server whose wall clock, which governs key expiry, is stopped at now. It requires a C compiler,
+// and skips the test outside Linux.
 //
 // Active expiration is disabled, because Redis 8 would remove some keys a millisecond early.
 func StartStill(tb testing.TB, now time.Time) (*Server, *Clock) {
 	tb.Helper()
+	if runtime.GOOS != "linux" {
+		tb.Skip("stopping a server's clock needs LD_PRELOAD")
+	}
 	Require(tb)
 	Tool(tb, "cc")
 	dir := tb.TempDir()

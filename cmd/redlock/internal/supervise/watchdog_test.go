@@ -16,13 +16,13 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// I4, CLI-01: a command that ignores SIGTERM is killed before the last renewal expires on the masters. A busy machine
-// may miss that deadline, so only make soak enforces it, with a shorter lease.
+// I4: a command that ignores SIGTERM is killed before the last renewal expires on the masters. A busy machine
+// may miss that deadline, so it gets a second of slack, except in make soak.
 func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	t.Parallel()
-	ttl, soak := 10*time.Second, os.Getenv("REDLOCK_SOAK") != ""
-	if soak {
-		ttl = 4 * time.Second
+	ttl, slack := 10*time.Second, time.Second
+	if os.Getenv("REDLOCK_SOAK") != "" {
+		ttl, slack = 4*time.Second, 0
 	}
 	servers := redistest.Start(t, 3)
 	path, _ := clitest.TempPath(t, "stamps")
@@ -37,7 +37,7 @@ func TestWatchdog_KillsBeforeExpiry(t *testing.T) {
 	}
 	last, term := readStamps(t, path)
 	t.Logf("TERM %v, last sign of life %v before the end", end.Sub(term), end.Sub(last))
-	if soak && !last.Before(end) {
+	if !last.Before(end.Add(slack)) {
 		t.Errorf("the command ran %v past the lease", last.Sub(end))
 	}
 	if term.IsZero() {

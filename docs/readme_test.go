@@ -21,7 +21,7 @@ var _ = func(ctx context.Context, client *redlock.Client, db *sql.DB) error {
 	}
 	return redlock.Do(ctx, client.Mutex("report"), func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
-		return guard.Tx(ctx, lease.Name(), lease.Token(), func(tx *sql.Tx) error {
+		return guard.TxAll(ctx, lease.Names(), lease.Token(), func(tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "UPDATE reports SET text = 'done'")
 			return err
 		})

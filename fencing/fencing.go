@@ -9,7 +9,7 @@
 // Unless the check and the write are atomic, a newer holder can write between them and be overwritten by the older one.
 // Make them atomic with one of:
 //
-//   - a transaction: [SQLGuard.Tx], [CheckTx] or [CheckTxQuery]
+//   - a transaction: [SQLGuard.Tx], [SQLGuard.TxAll], [CheckTx] or [CheckTxQuery]
 //   - a Redis script: [github.com/redquorum/locks/fencing/redisguard]
 //   - a mutex in the storage itself: see the [MemoryGuard] example
 //
@@ -18,6 +18,11 @@
 // A guard does not know who holds the lock. Until the new holder's token has been checked, the previous holder can
 // still write, invalidating what the new one has read. Either check the token before reading, as
 // [github.com/redquorum/locks/redlock.WithFence] does for every lease, or check, read and write in one [SQLGuard.Tx].
+//
+// # Groups
+//
+// Check a token under each locked name whose data is written. Never use the joined names of a group, such as "a,b": a
+// later holder of "b" does not check them.
 //
 // # Exclusive locks only
 //

@@ -22,10 +22,10 @@ func Example() {
 
 	err = redlock.Do(context.Background(), client.Mutex("invoice:42"), func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
-		if err := stored.Check(ctx, lease.Name(), lease.Token()); err != nil {
+		if err := stored.Check(ctx, "invoice:42", lease.Token()); err != nil {
 			return err
 		}
-		fmt.Println("written under", lease.Name())
+		fmt.Println("written under invoice:42")
 		return ctx.Err() // the context ends if the lock is lost
 	})
 	fmt.Println(err)

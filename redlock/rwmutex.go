@@ -41,7 +41,7 @@ func (s rwLocker) TryAcquire(ctx context.Context) (*Lease, error) { return s.spe
 func (s rwLocker) Inspect(ctx context.Context) (*Status, error) { return s.spec.inspect(ctx) }
 
 // Downgrade atomically converts a write lease into a read lease: no other writer can intervene, and waiting readers are
-// admitted. The lease keeps its token and is extended to a full TTL.
+// admitted. The lease keeps its token, and is reset to the lock's TTL.
 //
 // The caller must stop writing even if Downgrade fails. It returns nil once a majority of the masters has confirmed;
 // the next extension updates the rest. Errors are those of [Lease.Extend]. If l is not a write lease of this lock and

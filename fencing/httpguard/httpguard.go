@@ -43,8 +43,8 @@ func Token(r *http.Request) (fencing.Token, error) {
 const emptyNameMessage = "httpguard: the name of the resource is empty, so all such resources share one token"
 
 // Middleware returns middleware that serves a request only if guard accepts its token. The check uses the request's
-// context and the name that name returns, typically that of the lock or of the resource being written. If name calls
-// [http.Request.PathValue], install the middleware inside the [http.ServeMux].
+// context and the name that name returns, typically the locked name whose data is written: for a group, one of its
+// members. If name calls [http.Request.PathValue], install the middleware inside the [http.ServeMux].
 //
 // A rejected request receives a line of plain text and one of these statuses:
 //

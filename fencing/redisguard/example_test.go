@@ -17,7 +17,7 @@ func ExampleGuard_SetUnder() {
 	var token fencing.Token
 
 	guard := redisguard.New(redis.NewClient(&redis.Options{Addr: "10.0.0.9:6379"}))
-	err := guard.SetUnder(ctx, "stock", "stock:count", 41, token) // lease.Name(), key, value, lease.Token()
+	err := guard.SetUnder(ctx, "stock", "stock:count", 41, token) // locked name, key, value, lease.Token()
 	if errors.Is(err, fencing.ErrStale) {
 		slog.Warn("the lock has a later holder", "error", err)
 	}

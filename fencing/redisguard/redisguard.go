@@ -68,9 +68,9 @@ func (g *Guard) Set(ctx context.Context, key string, value any, t fencing.Token)
 	return g.SetUnder(ctx, key, key, value, t)
 }
 
-// SetUnder sets key to value, like SET without options, unless a higher token was accepted for the lock name. A key
-// must always be written under the same name. The value may be of any type that go-redis accepts, such as a string, a
-// []byte, a number or an [encoding.BinaryMarshaler].
+// SetUnder sets key to value, like SET without options, unless a higher token was accepted for name. That is the locked
+// name whose data is written: for a group, one of its members. A key must always be written under the same name. The
+// value may be of any type that go-redis accepts, such as a string, a []byte, a number or an [encoding.BinaryMarshaler].
 //
 // With a [redis.ClusterClient] or [redis.Ring], name and key must share a hash tag, as "stock" and "{stock}:count" do.
 // Otherwise nothing is written and the error matches [fencing.ErrInvalid].

@@ -109,6 +109,8 @@ var usages = []usage{
 	}},
 	{"advice", three, []script{
 		{text: `redlock run --min-hold 1h weekly -- true`, announced: "prints advice", until: "c7fa067"},
+		{text: `redlock run --keep-env own -- redlock run -q -E 0 own -- false`, announced: "prints a self-deadlock", until: "d0237ed"},
+		{text: `redlock run --keep-env own -- redlock run --wait 0 -q -E 0 own -- false`},
 		{text: `redlock run -q --ttl 5m job -- true`},
 		{text: `redlock run -q --max-hold 1h 30m env -- true`},
 		{text: `REDLOCK_NODES=$REDLOCK_NODES, redlock run -q job -- true`},

@@ -80,12 +80,12 @@ func TestGuard_RejectsLateWrite(t *testing.T) {
 
 	err = redlock.Do(t.Context(), report, func(ctx context.Context) error {
 		next, _ := redlock.FromContext(ctx)
-		return guard.Check(ctx, next.Name(), next.Token()) // and write
+		return guard.Check(ctx, "report", next.Token()) // and write
 	})
 	if err != nil {
 		t.Errorf("the next holder: %v", err)
 	}
-	if err := guard.Check(t.Context(), paused.Name(), paused.Token()); !errors.Is(err, fencing.ErrStale) {
+	if err := guard.Check(t.Context(), "report", paused.Token()); !errors.Is(err, fencing.ErrStale) {
 		t.Errorf("the late write: error %v, want %v", err, fencing.ErrStale)
 	}
 }

@@ -16,7 +16,8 @@ Kinds of lock:
   --writer NAME     write lock: one writer and no readers
 
   A mutex, a semaphore and a read-write lock with the same NAME do not exclude each
-  other. Use the same kind, and the same K, on every host.
+  other: only --writer excludes --shared. Use the same kind, and the same K, on every
+  host. A comma is part of a name, so a,b is not the group of a and b.
 
   Mutex waiters are served in FIFO order if all of them use --fair; otherwise a group
   can starve. Semaphores and read-write locks are always fair.
@@ -36,8 +37,9 @@ Quorum:
 Environment of CMD:
   REDLOCK_NAME    the lock name; several names are sorted and joined with commas
   REDLOCK_TOKEN   the fencing token, greater than that of every earlier holder, with
-                  which storage can reject stale writes. It cannot fence the
-                  concurrent holders of --permits and --shared.
+                  which storage can reject stale writes. Check it under each NAME
+                  whose data CMD writes, not under a group's REDLOCK_NAME. It
+                  cannot fence the concurrent holders of --permits and --shared.
   REDLOCK_PERMIT  with --permits, the zero-based index of the permit
   REDLOCK_HOLDER  the holder ID, which is sufficient to release the lock
 
@@ -80,11 +82,11 @@ Exit codes:
   64        invalid command line, lock name or master URL
   69        no quorum, or the vote remained split
   75        the lock is held elsewhere (-E overrides this code)
-  124       the lease was lost or --max-hold was reached
+  124       CMD was stopped, as the lease was lost or --max-hold was reached
   126, 127  CMD is not executable, or was not found
   128+N     signal N terminated CMD or interrupted the wait. redlock raises INT, TERM
             and HUP again, so that a calling script can abort too.
-  other     the exit code of CMD`
+  other     the exit code of CMD, even if the release then finds the lease lost`
 
 const runExample = `  # Use 3 or 5 independent masters. The variable keeps their URLs out of ps.
   export REDLOCK_NODES=redis://10.0.0.1,redis://10.0.0.2,redis://10.0.0.3

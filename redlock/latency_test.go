@@ -51,6 +51,7 @@ func stall(m *memnode.Master, d time.Duration) {
 }
 
 func TestLatency_FailsNobody(t *testing.T) {
+	locktest.SkipIfShort(t)
 	const ms = time.Millisecond
 	mutex := overloadLocks["mutex"]
 	for _, tt := range []struct {

@@ -53,6 +53,7 @@ func overloadCases() []overloadCase {
 }
 
 func TestOverload_KeepsThroughputAndLeases(t *testing.T) {
+	locktest.SkipIfShort(t)
 	for _, tt := range overloadCases() {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -16,7 +16,7 @@ func Size[T any](long, usual T) T {
 // Cases returns the first case, or all of them if REDLOCK_LONG is set.
 func Cases[T any](all ...T) []T { return Size(all, all[:1]) }
 
-// SkipIfShort skips a stress test whose assertions depend on its size.
+// SkipIfShort skips a stress test that is too slow to run while editing.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

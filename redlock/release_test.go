@@ -103,7 +103,10 @@ func TestRelease_ExpiredLeaseReportsLoss(t *testing.T) {
 			n.Freeze()
 		}
 		time.Sleep(ttl + time.Second)
-		if d := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased)) }); d > locktest.NodeTimeout {
+		d := locktest.Elapsed(func() {
+			locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost, locktest.Not(redlock.ErrReleased))
+		})
+		if d > locktest.NodeTimeout {
 			t.Errorf("took %v", d)
 		}
 		locktest.WantEnded(t, l, redlock.ErrLeaseLost)

@@ -78,7 +78,7 @@ func (c *cell) play(run runner, end ending) error {
 		if c.ctx != nil { // Lead has won the lock again
 			return nil
 		}
-		c.ctx, c.cancel = ctx, cancel //nolint:fatcontext // stored, not derived
+		c.ctx, c.cancel = ctx, cancel
 		c.must(c.write(c.lease))
 		time.Sleep(time.Millisecond) // until all masters have the lock
 		end.cause(c)

@@ -14,8 +14,8 @@ var (
 	// settingsBlock matches exported variables, and a call of doctor that has its settings as flags.
 	settingsBlock = regexp.MustCompile("(?m)(?:^[# ]*(?:export )?REDLOCK_\\w+=.*\n)+|(?:REDLOCK_\\w+=\\w+ )*redlock doctor [^`\n]*--max-ttl[^`\n]*")
 	nodesSetting  = regexp.MustCompile(`REDLOCK_NODES=\S+`)
-	// notSettings matches comment markers, and the flags that would skip the checks or leave the test's masters.
-	notSettings = regexp.MustCompile(`(?m)^#| --(?:wait|node) \S+`)
+	// notSettings matches comment markers, and the flag that would skip the checks.
+	notSettings = regexp.MustCompile(`(?m)^#| --wait \S+`)
 )
 
 func TestSettings_PassDoctor(t *testing.T) {

@@ -36,11 +36,11 @@ func leaseCalls(ctx context.Context, c *redlock.Client, l *redlock.Lease) (keepi
 	keeping = []leaseCall{
 		func(*rand.Rand) error { return l.Verify(ctx) },
 		func(r *rand.Rand) error { // Extend gets no timeout: a flood of calls that all time out starves the renewal
-			ctx, cancel := context.WithTimeout(ctx, drawDuration(r, 50*ms, time.Second))
+			ctx, cancel := context.WithTimeout(ctx, between(r, 50*ms, time.Second))
 			defer cancel()
 			return l.Verify(ctx)
 		},
-		func(r *rand.Rand) error { return l.Extend(ctx, drawDuration(r, ttl/4, 2*ttl)) },
+		func(r *rand.Rand) error { return l.Extend(ctx, between(r, ttl/4, 2*ttl)) },
 		func(*rand.Rand) error { return c.RWMutex("a").Downgrade(ctx, l) },
 	}
 	ending = []leaseCall{
@@ -50,17 +50,13 @@ func leaseCalls(ctx context.Context, c *redlock.Client, l *redlock.Lease) (keepi
 	return keeping, ending
 }
 
-func drawDuration(r *rand.Rand, least, most time.Duration) time.Duration {
-	return least + time.Duration(r.Int64N(int64(most-least)))
-}
-
 func playRandomCalls(t *testing.T, newLock locktest.Factory, r *rand.Rand) {
 	var events locktest.Recorder
 	masters := 1 + 2*r.IntN(3)
 	fake := fakelock.New(t, fakelock.WithNodes(masters),
 		fakelock.WithClientOptions(redlock.WithObserver(events.Observe), locktest.Seeded(r.Int())))
 	for i := range masters {
-		fake.Node(i).Delay(drawDuration(r, 100*ms, 300*ms))
+		fake.Node(i).Delay(between(r, 100*ms, 300*ms))
 	}
 	l := locktest.Acquire(t, newLock(fake.Client(), redlock.WithAutoExtend(true)))
 	keeping, ending := leaseCalls(t.Context(), fake.Client(), l)
@@ -74,7 +70,7 @@ func playRandomCalls(t *testing.T, newLock locktest.Factory, r *rand.Rand) {
 	for range 2 + r.IntN(15) {
 		r := rand.New(rand.NewPCG(r.Uint64(), 0))
 		workers.Go(func() {
-			for ; l.Validity() > 0; time.Sleep(drawDuration(r, ms, 100*ms)) {
+			for ; l.Validity() > 0; time.Sleep(between(r, ms, 100*ms)) {
 				calls, isEnding := keeping, time.Since(began) > ttl*3/2 && r.IntN(2) == 0
 				if isEnding {
 					calls = ending

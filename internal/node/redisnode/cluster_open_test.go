@@ -28,7 +28,7 @@ func TestOpenCluster_KeepsReadTimeout(t *testing.T) {
 func TestOpenCluster_KeepsDialRetries(t *testing.T) {
 	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
 		f.update(func() { f.refusing = newShard })
-		f.learnOfMove()
+		f.learnOfOwner(newShard)
 		time.AfterFunc(250*time.Millisecond, func() { f.update(func() { f.refusing = "" }) })
 		if err := verify(f); err != nil {
 			t.Error(err)
@@ -44,7 +44,7 @@ func TestOpenCluster_KeepsDialTimeout(t *testing.T) {
 		}
 		runFakeCluster(t, dialTimeout.String(), open, func(t *testing.T, f *fakeCluster) {
 			f.update(func() { f.dialDelay = 2 * fakeTimeout })
-			f.learnOfMove()
+			f.learnOfOwner(newShard)
 			if err := verify(f); (err == nil) != connects {
 				t.Errorf("got %v", err)
 			}
@@ -81,7 +81,7 @@ func TestOpenCluster_KeepsIdleConnectionToDistantShard(t *testing.T) {
 func TestOpenCluster_GivesUpOnVanishedHost(t *testing.T) {
 	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
 		f.update(func() { f.dialDelay = time.Minute })
-		f.learnOfMove()
+		f.learnOfOwner(newShard)
 		server, _ := f.ShardOf("x").(*redis.Client)
 		if began := time.Now(); server.Ping(t.Context()).Err() == nil || time.Since(began) > 2*fakeTimeout {
 			t.Errorf("it took %v", time.Since(began))

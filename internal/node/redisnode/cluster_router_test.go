@@ -66,7 +66,7 @@ func TestRouter_ReleaseFollowsAcquireDespiteNewMap(t *testing.T) {
 			})
 			f.Put(call(nil, node.Acquire, "x", "a"))
 			time.Sleep(moment)
-			f.learnOfMove()
+			f.learnOfOwner(newShard)
 			f.Put(call(nil, node.Release, "x", "a"))
 			f.Put(call(nil, node.Release, "y", "another holder, which need not wait"))
 			f.wantRan(t, node.Release, node.Acquire, node.Release)
@@ -159,7 +159,7 @@ func TestRouter_FailedLoginWaitsBrieflyForNewMap(t *testing.T) {
 
 func TestRouter_ClosesConnectionToFormerShard(t *testing.T) {
 	runFakeCluster(t, "dedicated", dedicated, func(t *testing.T, f *fakeCluster) {
-		f.learnOfMove()
+		f.learnOfOwner(newShard)
 		if err := verify(f); err != nil {
 			t.Error(err)
 		}
@@ -300,6 +300,30 @@ func TestRouter_EndlessRedirectIsPermanent(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRouter_RecognizesEndlessRedirectInAnyForm(t *testing.T) {
+	wantPermanent := func(shard, target string) func(*testing.T, *fakeCluster) {
+		return func(t *testing.T, f *fakeCluster) {
+			f.setReaction(func(string, node.Kind) (time.Duration, string) { return 0, "-MOVED 1 " + target })
+			f.learnOfOwner(shard)
+			if v := nodetest.Ask(f, op(node.Acquire, "x", "a")); !v.Permanent {
+				t.Errorf("%+v", v)
+			}
+		}
+	}
+	for name, open := range transports {
+		runFakeCluster(t, name+" IPv6", withRedirects(open, 3), wantPermanent("[2001:db8::1]:1", "2001:db8::1:1"))
+		runFakeCluster(t, name+" without host", withRedirects(open, 3), wantPermanent(oldShard, ":1"))
+	}
+	rewriting := func(opt *redis.ClusterOptions) *Node {
+		opt.NewClient = func(shard *redis.Options) *redis.Client {
+			shard.Addr = oldShard
+			return redis.NewClient(shard)
+		}
+		return wrapped(opt)
+	}
+	runFakeCluster(t, "rewritten", withRedirects(rewriting, 3), wantPermanent(newShard, newShard))
 }
 
 func withRedirects(open transport, limit int) transport {

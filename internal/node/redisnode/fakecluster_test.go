@@ -98,9 +98,9 @@ func (f *fakeCluster) setReaction(react func(shard string, kind node.Kind) (time
 	f.update(func() { f.react = react })
 }
 
-// learnOfMove gives the client a map that names the new shard.
-func (f *fakeCluster) learnOfMove() {
-	f.update(func() { f.owner = newShard })
+// learnOfOwner gives the client a map that names the shard.
+func (f *fakeCluster) learnOfOwner(shard string) {
+	f.update(func() { f.owner = shard })
 	cluster, _ := f.client.(clusterClient)
 	_, _ = reloadMasters(context.Background(), cluster)
 }

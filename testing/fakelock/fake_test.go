@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/testing/fakelock"
 )
@@ -26,6 +27,19 @@ func TestFake_ExpiresLease(t *testing.T) {
 		wantLost(t, l)
 		time.Sleep(52 * time.Millisecond)
 		wantFree(t, x)
+	})
+}
+
+// The TTL in milliseconds overflows an int on 32-bit systems, for which make long runs this test.
+func TestFake_ReportsTTLOfMonth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const month = 30 * 24 * time.Hour
+		c := fakelock.New(t).Client()
+		lease := tryAcquire(t, c.Mutex("x", redlock.WithTTL(month)))
+		defer locktest.Release(t, lease)
+		if s, err := c.Mutex("x").Inspect(t.Context()); err != nil || len(s.Holders) != 1 || s.Holders[0].TTL != month {
+			t.Errorf("status %+v, error %v", s, err)
+		}
 	})
 }
 

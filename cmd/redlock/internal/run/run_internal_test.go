@@ -1,6 +1,7 @@
 package run
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,5 +38,15 @@ func TestWithoutSecrets_OpenEnvNamesKeepEnv(t *testing.T) {
 	t.Setenv(env.Nodes, "")
 	if _, err := redlock.OpenEnv(); err == nil || !strings.Contains(err.Error(), "--keep-env") {
 		t.Errorf("OpenEnv: %v", err)
+	}
+}
+
+func TestStrayNameWarnings_SearchOnlyUpToMaxNames(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	for before, want := range map[int]int{redlock.MaxNames - 1: 1, redlock.MaxNames: 0} {
+		names := append(slices.Repeat([]string{"job"}, before), "ssh")
+		if got := strayNameWarnings(names); len(got) != want {
+			t.Errorf("a command after %d names: warnings %q, want %d", before, got, want)
+		}
 	}
 }

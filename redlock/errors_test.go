@@ -180,6 +180,18 @@ func TestError_LeaseLossNamesOutage(t *testing.T) {
 	})
 }
 
+func TestError_TimeoutNamesMasterAndCPU(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		l := locktest.Acquire(t, c.Mutex("a"))
+		c.Inject(locktest.Only(node.Verify, locktest.Latency(time.Second)))
+		if err := l.Verify(t.Context()); err == nil || !strings.Contains(err.Error(), "the master and the CPU load of this process") {
+			t.Error(err)
+		}
+		time.Sleep(time.Second)
+	})
+}
+
 // The error names a holder even if other waiters are ahead or the lock is shared.
 func TestError_NamesHolderOfContendedLock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -303,6 +303,21 @@ func TestLease_ExpiryReportsProcessStall(t *testing.T) {
 	})
 }
 
+// A process that is short of CPU misses its renewals without any long pause.
+func TestLease_ExpiryBlamesCPUOnlyForMissedRenewal(t *testing.T) {
+	for _, auto := range []bool{false, true} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			clock := &locktest.FakeClock{}
+			l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a", redlock.WithTTL(500*ms), redlock.WithAutoExtend(auto)))
+			clock.Advance(500 * ms)
+			<-l.Context().Done()
+			if err := context.Cause(l.Context()); strings.Contains(err.Error(), "CPU load of this process") != auto {
+				t.Errorf("automatic extension %v: %v", auto, err)
+			}
+		})
+	}
+}
+
 // quorumTTL returns how much longer a quorum stores the lease.
 func quorumTTL(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) time.Duration {
 	t.Helper()

@@ -62,6 +62,19 @@ func TestTryDo_SkipsDuringMinHoldAfterFailedRelease(t *testing.T) {
 	})
 }
 
+func TestTryDo_SkipsDuringMinHoldAfterLoss(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		m := c.Mutex("a", redlock.WithMinHold(ttl/2))
+		lost := locktest.Acquire(t, m)
+		locktest.WantErr(t, lost.Extend(t.Context(), time.Second), nil)
+		failReleases(c, ttl/4)
+		<-lost.Context().Done()
+		locktest.WantTry(t, m, redlock.ErrHeld)
+		time.Sleep(ttl)
+	})
+}
+
 // Resume cannot be repeated, so it reports the holder that it finds.
 func TestResume_NamesHolderAfterFailedRelease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/sdk/metric"
@@ -21,11 +22,13 @@ import (
 type cell struct {
 	*fakelock.Fake
 	kind
-	t       *testing.T
-	guard   fencing.Guard
-	log     locktest.Log
-	events  locktest.Recorder
-	metrics *metric.ManualReader
+	runner
+	isFenced bool
+	t        *testing.T
+	guard    fencing.Guard
+	log      locktest.Log
+	events   locktest.Recorder
+	metrics  *metric.ManualReader
 
 	lease    *redlock.Lease     // the first one; Lead may acquire another
 	ctx      context.Context    // of the work
@@ -33,10 +36,13 @@ type cell struct {
 	cancel   context.CancelFunc // of the runner's context
 	closing  sync.WaitGroup
 	isClosed bool
+	runs     int // of the work
+
+	leaseCause, workCause error // of the two contexts, when the work returned
 }
 
-func newCell(t *testing.T, kindName string, fenced bool) *cell {
-	c := &cell{t: t, guard: fencing.NewMemoryGuard(), metrics: metric.NewManualReader()}
+func newCell(t *testing.T, kindName string, r runner, fenced bool) *cell {
+	c := &cell{t: t, runner: r, isFenced: fenced, guard: fencing.NewMemoryGuard(), metrics: metric.NewManualReader()}
 	opts := []redlock.ClientOption{c.log.Option(), redlock.WithObserver(c.events.Observe), redlock.WithMaxHold(maxHold)}
 	if fenced {
 		opts = append(opts, redlock.WithFence(c.guard))
@@ -64,7 +70,7 @@ func (c *cell) recordLease(lease *redlock.Lease, err error) (*redlock.Lease, err
 }
 
 // play holds the lock until the ending has happened, and returns the runner's error.
-func (c *cell) play(run runner, end ending) error {
+func (c *cell) play(end ending) error {
 	defer func() {
 		if r := recover(); r != nil && r != any(errWork) {
 			panic(r)
@@ -74,14 +80,16 @@ func (c *cell) play(run runner, end ending) error {
 	}()
 	ctx, cancel := context.WithCancel(c.t.Context())
 	defer cancel()
-	return run(ctx, c, func(ctx context.Context) error {
-		if c.ctx != nil { // Lead has won the lock again
+	return c.run(ctx, c, func(ctx context.Context) error {
+		if c.runs++; c.runs > 1 { // Lead has won the lock again
 			return nil
 		}
 		c.ctx, c.cancel = ctx, cancel
 		c.must(c.write(c.lease))
 		time.Sleep(time.Millisecond) // until all masters have the lock
 		end.cause(c)
+		synctest.Wait()
+		c.leaseCause, c.workCause = context.Cause(c.lease.Context()), context.Cause(ctx)
 		return c.result
 	})
 }

@@ -26,12 +26,14 @@ func TestLease_EndsByTheSameRules(t *testing.T) {
 					t.Run(fmt.Sprintf("%s/%s/%s/fenced=%v", endingName, runnerName, kindName, fenced), func(t *testing.T) {
 						t.Parallel()
 						synctest.Test(t, func(t *testing.T) {
-							c := newCell(t, kindName, fenced)
-							err := c.play(run, end)
+							c := newCell(t, kindName, run, fenced)
+							err := c.play(end)
 							c.checkNextTry()
 							c.checkLateWrite()
 							c.checkLeaks()
-							c.checkLoss(end.isLoss, err)
+							c.checkCancellation()
+							c.checkLossRecords(end.isLoss)
+							c.checkResult(end.isLoss, err)
 							c.checkLastEvents()
 						})
 					})
@@ -52,7 +54,9 @@ func (c *cell) checkLateWrite() {
 		return
 	}
 	next := locktest.Acquire(c.t, c.successor)
-	c.must(c.write(next))
+	if !c.isFenced { // with WithFence, the acquire alone must stop earlier holders
+		c.must(c.write(next))
+	}
 	locktest.Release(c.t, next)
 	locktest.WantErr(c.t, c.write(c.lease), fencing.ErrStale)
 }
@@ -73,7 +77,17 @@ func (c *cell) checkLeaks() {
 	}
 }
 
-func (c *cell) checkLoss(isLoss bool, err error) {
+// checkCancellation requires that the end of a lease cancels its work, and that the cause tells a loss from other endings.
+func (c *cell) checkCancellation() {
+	if c.leaseCause == nil || c.passesNoContext {
+		return
+	}
+	if c.workCause == nil || errors.Is(c.workCause, redlock.ErrLeaseLost) != errors.Is(c.leaseCause, redlock.ErrLeaseLost) {
+		c.t.Errorf("the work's context has the cause %v, but the lease has ended with: %v", c.workCause, c.leaseCause)
+	}
+}
+
+func (c *cell) checkLossRecords(isLoss bool) {
 	want := 0
 	if isLoss {
 		want = 1
@@ -82,8 +96,16 @@ func (c *cell) checkLoss(isLoss bool, err error) {
 	if logged != want || counted != want {
 		c.t.Errorf("%d losses are logged and %d counted, want %d", logged, counted, want)
 	}
-	// Lead recovers from a loss, and httplock reports only one that cancels the handler.
-	if err != nil && errors.Is(err, redlock.ErrLeaseLost) != isLoss || isLoss && errors.Is(err, context.Canceled) {
+}
+
+// checkResult requires that the runner reports a loss or repeats the work, and that it does neither without a loss.
+func (c *cell) checkResult(isLoss bool, err error) {
+	isVisible := isLoss && (c.leaseCause != nil || !c.ignoresRelease)
+	wantRetry, wantError := isVisible && c.retriesAfterLoss, isVisible && !c.retriesAfterLoss
+	if (c.runs > 1) != wantRetry {
+		c.t.Errorf("the work ran %d times", c.runs)
+	}
+	if errors.Is(err, redlock.ErrLeaseLost) != wantError || isLoss && errors.Is(err, context.Canceled) {
 		c.t.Errorf("the error matches %s: %v", locktest.ErrorClass(err), err)
 	}
 }

@@ -67,36 +67,51 @@ var endings = map[string]ending{
 
 type work = func(ctx context.Context) error
 
-// A runner calls fn under l, and returns the error that its user would get.
-type runner func(ctx context.Context, l redlock.Locker, fn work) error
+// A runner is a way to hold a lock. Its flags are its documented exceptions to the rules.
+type runner struct {
+	// run calls fn under l, and returns the error that its user would get.
+	run func(ctx context.Context, l redlock.Locker, fn work) error
+
+	retriesAfterLoss bool
+	ignoresRelease   bool // so it does not report a loss that only the release finds
+	passesNoContext  bool
+}
 
 var runners = map[string]runner{
-	"Do":   redlock.Do,
-	"Lead": redlock.Lead,
-	"TryDo": func(ctx context.Context, l redlock.Locker, fn work) error {
-		_, err := redlock.TryDo(ctx, l, fn)
-		return err
-	},
-	"Acquire": func(ctx context.Context, l redlock.Locker, fn work) (err error) {
-		lease, err := l.Acquire(ctx)
-		if err == nil {
-			defer func() { err = lease.Release(ctx) }()
-			_ = fn(lease.Context())
-		}
-		return err
-	},
-	"httplock": func(ctx context.Context, l redlock.Locker, fn work) (err error) {
-		locked := httplock.Middleware(func(*http.Request) redlock.Locker { return l },
-			httplock.WithLogger(slog.New(slog.DiscardHandler)),
-			httplock.WithRefusal(func(_ http.ResponseWriter, _ *http.Request, _ int, cause error) { err = cause }))
-		handler := locked(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _ = fn(r.Context()) }))
-		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/", http.NoBody))
-		return err
-	},
-	"cronlock": func(ctx context.Context, l redlock.Locker, fn work) (err error) {
-		cronlock.SkipIfHeld[interface{ Run() }](l, func(cause error) { err = cause })(job(func() { _ = fn(ctx) })).Run()
-		return err
-	},
+	"Do":       {run: redlock.Do},
+	"Lead":     {run: redlock.Lead, retriesAfterLoss: true},
+	"TryDo":    {run: runTryDo},
+	"Acquire":  {run: runAcquire},
+	"httplock": {run: runHandler, ignoresRelease: true},
+	"cronlock": {run: runCronJob, passesNoContext: true},
+}
+
+func runTryDo(ctx context.Context, l redlock.Locker, fn work) error {
+	_, err := redlock.TryDo(ctx, l, fn)
+	return err
+}
+
+func runAcquire(ctx context.Context, l redlock.Locker, fn work) (err error) {
+	lease, err := l.Acquire(ctx)
+	if err == nil {
+		defer func() { err = lease.Release(ctx) }()
+		_ = fn(lease.Context())
+	}
+	return err
+}
+
+func runHandler(ctx context.Context, l redlock.Locker, fn work) (err error) {
+	locked := httplock.Middleware(func(*http.Request) redlock.Locker { return l },
+		httplock.WithLogger(slog.New(slog.DiscardHandler)),
+		httplock.WithRefusal(func(_ http.ResponseWriter, _ *http.Request, _ int, cause error) { err = cause }))
+	handler := locked(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _ = fn(r.Context()) }))
+	handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/", http.NoBody))
+	return err
+}
+
+func runCronJob(ctx context.Context, l redlock.Locker, fn work) (err error) {
+	cronlock.SkipIfHeld[interface{ Run() }](l, func(cause error) { err = cause })(job(func() { _ = fn(ctx) })).Run()
+	return err
 }
 
 type job func()

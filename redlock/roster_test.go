@@ -151,24 +151,27 @@ func TestRoster_NoAlarmAfterFault(t *testing.T) {
 
 // A master restarts between the two rounds of an announcement, so the card names a server that has already ended.
 func TestRoster_NoAlarmForDelayedCard(t *testing.T) {
-	runRoster(t, func(t *testing.T, cl *locktest.Cluster) {
-		slow, next := newListed(cl, "123"), newListed(cl, "123")
-		onCard := func(f locktest.Fault) locktest.Injector {
-			return func(op *node.Op) locktest.Fault {
-				if op.Card != nil {
-					return f
+	for _, skew := range []time.Duration{0, time.Minute, -time.Minute} {
+		runRoster(t, func(t *testing.T, cl *locktest.Cluster) {
+			cl.Nodes[0].ClockStep(skew)
+			slow, next := newListed(cl, "123"), newListed(cl, "123")
+			onCard := func(f locktest.Fault) locktest.Injector {
+				return func(op *node.Op) locktest.Fault {
+					if op.Card != nil {
+						return f
+					}
+					return locktest.Fault{}
 				}
-				return locktest.Fault{}
 			}
-		}
-		slow.Inject(onCard(locktest.Fault{Late: 10 * time.Second}))
-		slow.Links[2].Inject(onCard(locktest.Disconnect(nil))) // the card does not reach the new server
-		useLocks(t, 5*time.Second, slow)
-		locktest.RestartEmpty(cl.Nodes[2])
-		time.Sleep(6 * time.Second)
-		useLocks(t, 5*time.Second, next)
-		wantNoAlarm(t, next)
-	})
+			slow.Inject(onCard(locktest.Fault{Late: 10 * time.Second}))
+			slow.Links[2].Inject(onCard(locktest.Disconnect(nil))) // the card does not reach the new server
+			useLocks(t, 5*time.Second, slow)
+			locktest.RestartEmpty(cl.Nodes[2])
+			time.Sleep(6 * time.Second)
+			useLocks(t, 5*time.Second, next)
+			wantNoAlarm(t, next)
+		})
+	}
 }
 
 func TestRoster_AnnouncesOnlyWhileLocksAreUsed(t *testing.T) {

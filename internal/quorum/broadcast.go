@@ -32,13 +32,7 @@ func (e *Engine) Survey(ctx context.Context, ops []*node.Op, timeout time.Durati
 	all := make([][]node.Vote, len(ops))
 	var wg sync.WaitGroup
 	for i, op := range ops {
-		wg.Go(func() {
-			all[i] = e.retryIfStale(func() Result {
-				b := e.newBroadcast()
-				b.skipped = skipped
-				return b.run(ctx, timeout, func(int) *node.Op { return op })
-			}).Votes
-		})
+		wg.Go(func() { all[i] = e.AskEach(ctx, func(int) *node.Op { return op }, timeout, skipped) })
 	}
 	wg.Wait()
 	for _, votes := range all {
@@ -49,6 +43,15 @@ func (e *Engine) Survey(ctx context.Context, ops []*node.Op, timeout time.Durati
 		}
 	}
 	return all
+}
+
+// AskEach is one round of a [Engine.Survey], in which node i gets op(i). It does not change skipped.
+func (e *Engine) AskEach(ctx context.Context, op func(i int) *node.Op, timeout time.Duration, skipped []error) []node.Vote {
+	return e.retryIfStale(func() Result {
+		b := e.newBroadcast()
+		b.skipped = skipped
+		return b.run(ctx, timeout, op)
+	}).Votes
 }
 
 // broadcast is a round that awaits every node, and measures its latency.

@@ -61,6 +61,39 @@ func ExampleSemaphore() {
 	// after a release: <nil>
 }
 
+// Take a permit for a remote job, and return it from the process that learns of the job's end.
+func ExampleSemaphore_Resume() {
+	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+	ctx := context.Background()
+
+	encoders := client.Semaphore("encoders", 3, redlock.WithTTL(time.Minute)) // longer than any job
+	lease, err := encoders.Acquire(ctx)
+	if err != nil {
+		panic(err)
+	}
+	handle, err := lease.Detach(ctx) // store it with the job
+	if err != nil {
+		panic(err)
+	}
+
+	resumed, err := encoders.Resume(ctx, handle) // in any process
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println("the same permit:", resumed.Permit() == lease.Permit())
+	fmt.Println("returned:", resumed.Release(ctx))
+	_, err = encoders.Resume(ctx, handle)
+	fmt.Println("the handle is used:", errors.Is(err, redlock.ErrLeaseLost))
+	// Prints:
+	// the same permit: true
+	// returned: <nil>
+	// the handle is used: true
+}
+
 func ExampleRWMutex() {
 	client, err := redlock.Open([]string{"localhost:7001", "localhost:7002", "localhost:7003"})
 	if err != nil {

@@ -32,7 +32,8 @@ func TestLease_SurvivesRandomCalls(t *testing.T) {
 type leaseCall func(r *rand.Rand) error
 
 // leaseCalls returns the calls that keep l, and those that end it.
-func leaseCalls(ctx context.Context, c *redlock.Client, l *redlock.Lease) (keeping, ending []leaseCall) {
+func leaseCalls(t *testing.T, c *redlock.Client, lock redlock.Locker, l *redlock.Lease) (keeping, ending []leaseCall) {
+	ctx := t.Context()
 	keeping = []leaseCall{
 		func(*rand.Rand) error { return l.Verify(ctx) },
 		func(r *rand.Rand) error { // Extend gets no timeout: a flood of calls that all time out starves the renewal
@@ -45,9 +46,24 @@ func leaseCalls(ctx context.Context, c *redlock.Client, l *redlock.Lease) (keepi
 	}
 	ending = []leaseCall{
 		func(*rand.Rand) error { return l.Release(ctx) },
-		func(*rand.Rand) error { _, err := l.Detach(ctx); return err },
+		func(*rand.Rand) error { return handOver(t, lock, l) },
 	}
 	return keeping, ending
+}
+
+// handOver returns the error of Detach. After a success, it resumes and releases the lock.
+func handOver(t *testing.T, lock redlock.Locker, l *redlock.Lease) error {
+	handle, err := l.Detach(t.Context())
+	resumer, isDetachable := lock.(locktest.Resumer)
+	if errors.Is(err, redlock.ErrInvalid) == isDetachable {
+		t.Errorf("Detach of a %T: %v", lock, err)
+	} else if err == nil {
+		next, err := resumer.Resume(t.Context(), handle)
+		if err = errors.Join(err, next.Release(t.Context())); err != nil || next.Token() <= l.Token() {
+			t.Errorf("token %d is resumed as %d: %v", l.Token(), next.Token(), err)
+		}
+	}
+	return err
 }
 
 func playRandomCalls(t *testing.T, newLock locktest.Factory, r *rand.Rand) {
@@ -58,8 +74,9 @@ func playRandomCalls(t *testing.T, newLock locktest.Factory, r *rand.Rand) {
 	for i := range masters {
 		fake.Node(i).Delay(between(r, 100*ms, 300*ms))
 	}
-	l := locktest.Acquire(t, newLock(fake.Client(), redlock.WithAutoExtend(true)))
-	keeping, ending := leaseCalls(t.Context(), fake.Client(), l)
+	lock := newLock(fake.Client(), redlock.WithAutoExtend(true))
+	l := locktest.Acquire(t, lock)
+	keeping, ending := leaseCalls(t, fake.Client(), lock, l)
 	// Each run uses only some of the calls, as Extend would hide a starved renewal.
 	r.Shuffle(len(keeping), func(i, j int) { keeping[i], keeping[j] = keeping[j], keeping[i] })
 	keeping = keeping[:1+r.IntN(len(keeping))]

@@ -52,8 +52,8 @@ func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.
 //
 // The error matches [ErrLeaseLost] if the handle was used or the lock has expired, and [ErrHeld] as well if a majority
 // of the masters names another holder. Neither proves that the work is done; see examples/handover. The error matches
-// [ErrInvalid] if the handle is malformed or for another name or key prefix. After [ErrNoQuorum] or the error of ctx
-// the call may be retried.
+// [ErrInvalid] if the handle is malformed, or for another name, kind of lock or key prefix. After [ErrNoQuorum] or the
+// error of ctx the call may be retried.
 //
 // A call that fails after reaching the masters can spend the handle, as when concurrent calls split the vote; the lock
 // is then free by the end of its TTL at the latest. Success proves that nobody else has held the lock in between only

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -85,7 +86,7 @@ func startWithFiles(t *testing.T, aclFile bool) *redistest.Server {
 	return s
 }
 
-// useEveryPrimitive acquires, extends and releases each kind of lock, while a second caller waits for it.
+// useEveryPrimitive acquires, extends, hands over and releases each kind of lock, while a second caller waits for it.
 func useEveryPrimitive(t *testing.T, client *redlock.Client) {
 	t.Helper()
 	for _, lock := range []redlock.Locker{
@@ -100,6 +101,12 @@ func useEveryPrimitive(t *testing.T, client *redlock.Client) {
 		waiter := make(chan error, 1)
 		go func() { waiter <- redlock.Do(t.Context(), lock, func(context.Context) error { return nil }) }()
 		must(t, lease.Extend(t.Context(), time.Hour))
+		if resumer, ok := lock.(locktest.Resumer); ok {
+			handle, err := lease.Detach(t.Context())
+			must(t, err)
+			lease, err = resumer.Resume(t.Context(), handle)
+			must(t, err)
+		}
 		must(t, lease.Release(t.Context()))
 		must(t, <-waiter)
 	}

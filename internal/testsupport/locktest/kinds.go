@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,6 +12,12 @@ import (
 
 // A Factory returns a handle on a fixed lock.
 type Factory = func(c *redlock.Client, opts ...redlock.Option) redlock.Locker
+
+// A Resumer is a lock whose leases can be detached.
+type Resumer interface {
+	redlock.Locker
+	Resume(ctx context.Context, handle string) (*redlock.Lease, error)
+}
 
 // ExclusiveKinds has a factory for every exclusive primitive. All of them lock the name "a".
 var ExclusiveKinds = map[string]Factory{

@@ -48,6 +48,10 @@ func EdgeCases(t *testing.T, n node.Node) {
 		op.Exact = false
 		return op
 	}
+	replacing := func(detached string, op *node.Op) *node.Op {
+		op.Replaces, op.ReplacedTTL = detached, longTTL
+		return op
+	}
 	reader := func(kind node.Kind, holder string, number int64) *node.Op {
 		return &node.Op{
 			Kind: kind, Primitive: node.Reader, Keys: []node.Keys{keys.For(node.Reader)}, Holder: holder,
@@ -103,6 +107,14 @@ func EdgeCases(t *testing.T, n node.Node) {
 		{"repair of a permit", permit(node.Repair, "e", 1), granted},
 		{"release of a permit", permit(node.Release, "e", 1), granted},
 		{"so the permit can be had again", permit(node.Acquire, "e", 1), granted},
+		{"resume of a permit in another's slot", replacing("e", permit(node.Acquire, "h", 0)), refused(node.Held)},
+		{"resume of a permit in a free slot", replacing("e", permit(node.Acquire, "h", 2)), refused(node.Missing)},
+		{"resume of a permit of a full semaphore", replacing("e", permit(node.Acquire, "h", 1)), func(v node.Vote) bool {
+			return v.Verdict == node.Granted && v.Slot == 1
+		}},
+		{"which can be repeated", replacing("e", permit(node.Acquire, "h", 1)), granted},
+		{"but not by another successor", replacing("e", permit(node.Acquire, "i", 1)), refused(node.Held)},
+		{"a late repair of the detached permit", permit(node.Repair, "e", 1), refused(node.Tombstoned)},
 		{"a reader", reader(node.Acquire, "f", 0), granted},
 		{"another reader", reader(node.Acquire, "g", 0), granted},
 		{"a raise that skips numbers", reader(node.Raise, "f", 10), granted},
@@ -115,6 +127,9 @@ func EdgeCases(t *testing.T, n node.Node) {
 		{"and ends the use of numbers that they skipped", reader(node.Raise, "f", 7), refused(node.Outbid)},
 		{"a raise beyond it", reader(node.Raise, "f", 20), granted},
 		{"does not make it look skipped", reader(node.Raise, "g", 11), refused(node.Outbid)},
+		{"resume of a mutex", replacing("b", acquire("j")), granted},
+		{"a second successor", replacing("b", acquire("k")), refused(node.Held)},
+		{"a late repair of the detached mutex", repair("b"), refused(node.Tombstoned)},
 	} {
 		if v := Ask(n, step.op); !step.ok(v) {
 			t.Errorf("%s: %+v", step.what, v)

@@ -48,7 +48,7 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 	op := &node.Op{
 		Kind:       node.Kind(1 + s.rng.IntN(int(node.Dequeue))),
 		Primitive:  node.Primitive(s.rng.IntN(int(node.Writer) + 1)),
-		Holder:     fmt.Sprintf("holder-%d", s.rng.IntN(4)),
+		Holder:     s.holder(),
 		TTL:        pick(s.rng, shortTTL, longTTL),
 		Floor:      s.clientTime(now),
 		Token:      s.token + pick[int64](s.rng, -1_000_000, 1_000_000, 5_000_000),
@@ -73,10 +73,7 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 	}
 	switch op.Kind {
 	case node.Acquire:
-		if s.rng.IntN(2) == 0 {
-			op.Ticket = s.ticket(op, now)
-		}
-		op.Fair = op.Ticket == nil && s.rng.IntN(2) == 0
+		s.fillAcquire(op, now)
 	case node.Enqueue, node.Dequeue:
 		op.Ticket = s.ticket(op, now)
 		op.Ticket.New = false
@@ -117,6 +114,21 @@ func (s *sequence) forNodeB(op *node.Op) *node.Op {
 	twin := *op
 	twin.Resolution.Expected = s.records[1]
 	return &twin
+}
+
+func (s *sequence) holder() string { return fmt.Sprintf("holder-%d", s.rng.IntN(4)) }
+
+// fillAcquire makes an acquire that of Resume, of a waiter or of a try.
+func (s *sequence) fillAcquire(op *node.Op, now time.Time) {
+	isDetachable := op.Primitive == node.Mutex || op.Primitive == node.Semaphore
+	switch detached := s.holder(); {
+	case isDetachable && detached != op.Holder && s.rng.IntN(3) == 0:
+		op.Replaces, op.ReplacedTTL = detached, shortTTL
+	case s.rng.IntN(2) == 0:
+		op.Ticket = s.ticket(op, now)
+	default:
+		op.Fair = s.rng.IntN(2) == 0
+	}
 }
 
 // fillRelease draws the fields of a release or rollback.

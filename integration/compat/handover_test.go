@@ -1,0 +1,59 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/testing/masters"
+)
+
+// A release cannot resume a permit, but it must count a detached or resumed one, and be woken when that is returned.
+func TestReleases_RespectHandedPermits(t *testing.T) {
+	for _, dir := range releaseTrees(t) {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
+			released, urls := buildWorker(t, dir), masters.Start(t, 3)
+			holder, waiter := start(t, released, "semaphore", urls), start(t, released, "semaphore", urls)
+			open := func() (*redlock.Client, *redlock.Semaphore) {
+				client := locktest.OpenURLs(t, urls)
+				return client, client.Semaphore(t.Name(), 2, redlock.WithTTL(time.Minute))
+			}
+			holder.call("acquire")
+			client, semaphore := open()
+			lease := locktest.Acquire(t, semaphore)
+			handOver := func(whileDetached func()) {
+				handle, err := lease.Detach(t.Context())
+				must(t, errors.Join(err, client.Close()))
+				whileDetached()
+				client, semaphore = open()
+				lease, err = semaphore.Resume(t.Context(), handle)
+				must(t, err)
+			}
+
+			for range 2 { // the permit of an acquire, and that of a Resume
+				handOver(func() {
+					if waiter.call("try") != 0 {
+						t.Fatal("the release has got a third permit")
+					}
+				})
+			}
+			waiter.send("acquire")
+			redistest.Eventually(t, "the waiter is queued", func() bool { return t.Failed() || holder.call("waiters") > 0 })
+			for range 10 {
+				handOver(func() { holder.call("extend") })
+			}
+			locktest.Release(t, lease)
+			if token := waiter.receive(); token <= int64(lease.Token()) {
+				t.Errorf("the waiter has token %d, and the last successor had %d", token, lease.Token())
+			}
+			holder.call("verify")
+		})
+	}
+}

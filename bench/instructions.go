@@ -46,9 +46,11 @@ func (c *checker) instructions(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.masters.stop()) }()
-	// The server's periodic work grows with the elapsed time, so keep it to a minimum.
-	if err := p.masters.servers[0].admin.ConfigSet(ctx, "hz", "1").Err(); err != nil {
-		return err
+	// The server's periodic work and its slow log depend on the machine's speed, so keep them to a minimum.
+	for setting, value := range map[string]string{"hz": "1", "slowlog-log-slower-than": "-1"} {
+		if err := p.masters.servers[0].admin.ConfigSet(ctx, setting, value).Err(); err != nil {
+			return err
+		}
 	}
 	base, err := p.perLock(ctx, oneAtATime(openPatientRedsync))
 	if err != nil {
@@ -63,6 +65,9 @@ func (c *checker) instructions(ctx context.Context) (err error) {
 		{ours, oneAtATime(openRedlock(patient...)), 3.8},
 		{oursGuarded, oneAtATime(openGuarded(patient...)), 4.25},
 		{fmt.Sprintf("%s, %d at once", oursGuarded, burstSize), inBursts, 2.08},
+		{oursGuarded + " permit", oneAtATime(openGuardedDo(namedSemaphore)), 11.6},
+		{oursGuarded + " reader", oneAtATime(openGuardedDo(namedReader)), 9.8},
+		{oursGuarded + " writer", oneAtATime(openGuardedDo(namedWriter)), 9.3},
 	} {
 		count, err := p.perLock(ctx, variant.work)
 		if err != nil {
@@ -118,6 +123,15 @@ func openPatientRedsync(addrs []string) (peer, error) {
 	p, _ := opened.(redsyncPeer)
 	p.options = []redsync.Option{redsync.WithExpiry(50 * time.Second), redsync.WithTimeoutFactor(0.2)}
 	return p, err
+}
+
+// openGuardedDo opens a patient client with the restart guard, for one kind of lock.
+func openGuardedDo(newLock namedLockFactory) func([]string) (peer, error) {
+	return func(addrs []string) (peer, error) {
+		opened, err := openGuarded(patient...)(addrs)
+		p, _ := opened.(redlockPeer)
+		return doPeer{p, newLock}, err
+	}
 }
 
 func oneAtATime(open func([]string) (peer, error)) workload {

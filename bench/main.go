@@ -58,6 +58,9 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if p.kinds {
 		return p.compareKinds(ctx, out)
 	}
+	if p.semaphores {
+		return p.compareSemaphores(ctx, out)
+	}
 	results, err := p.execute(ctx, out)
 	if err != nil {
 		return err
@@ -97,6 +100,7 @@ type plan struct {
 	waiters  int
 	kinds    bool
 
+	semaphores   bool
 	overload     bool
 	overloadPlot string
 }
@@ -112,6 +116,7 @@ func parse(args []string) (*plan, error) {
 	flags.StringVar(&p.plot, "plot", "", "write an SVG of the most important figures to `FILE`")
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
 	flags.BoolVar(&p.kinds, "kinds", false, "measure only Do, with each kind of lock and at several stack depths")
+	flags.BoolVar(&p.semaphores, "semaphores", false, "measure only a busy semaphore, beside redis-semaphore; see make bench-semaphore")
 	flags.BoolVar(&p.overload, "overload", false, "measure only throughput against offered load")
 	flags.StringVar(&p.overloadPlot, "overload-plot", "", "write an SVG of throughput against offered load to `FILE`")
 	_ = flags.Parse(args) // ends the program if it fails

@@ -34,6 +34,7 @@ const (
 	p99                      // µs of an operation
 	rate                     // operations per second
 	cpu                      // µs of the client's CPU time, per operation
+	masterCPU                // µs of one master's CPU time, per operation
 	allocs                   // heap allocations, per operation
 	goroutines               // the highest number at any time, without the callers' own
 	commands                 // sent to all masters together, per operation
@@ -62,6 +63,7 @@ type run struct {
 	failed     []error
 	elapsed    time.Duration
 	cpu        time.Duration
+	masterCPU  time.Duration
 	allocs     uint64
 	goroutines int
 	commands   int
@@ -75,6 +77,7 @@ func (r run) figures() figures {
 		p99:        micros(r.quantile(0.99)),
 		rate:       ops / r.elapsed.Seconds(),
 		cpu:        micros(r.cpu) / ops,
+		masterCPU:  micros(r.masterCPU) / ops,
 		allocs:     float64(r.allocs) / ops,
 		goroutines: float64(r.goroutines),
 		commands:   float64(r.commands) / ops,
@@ -121,11 +124,14 @@ func observe(ctx context.Context, m *masters, c contestant, p peer, callers int,
 		return r, err
 	}
 	runtime.GC() // so that the garbage of the last run is not collected in this one
-	used := cpuTime()
-	peak, mallocs, start := watchGoroutines(), mallocCount(), time.Now()
-	err = t.work(ctx, d)
-	r.elapsed, r.allocs, r.goroutines = time.Since(start), mallocCount()-mallocs, peak()-callers
-	r.cpu = cpuTime() - used
+	r.masterCPU, err = m.cpuDuring(ctx, func() error {
+		used := cpuTime()
+		peak, mallocs, start := watchGoroutines(), mallocCount(), time.Now()
+		err := t.work(ctx, d)
+		r.elapsed, r.allocs, r.goroutines = time.Since(start), mallocCount()-mallocs, peak()-callers
+		r.cpu = cpuTime() - used
+		return err
+	})
 	if err != nil {
 		return r, err
 	}

@@ -405,3 +405,17 @@ func countScripts(servers []*redistest.Server) (n int) {
 	}
 	return n
 }
+
+// Votes often split during a handoff, which must not hide the holder that the wait has seen until then.
+func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
+		locktest.SetLock(t, cl.Nodes[1], "a", "x", 990*ms)
+		cl.Nodes[2].Stop()
+		m := cl.Client().Mutex("a", redlock.WithWait(time.Second))
+		_, err := m.Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
+		_, err = m.Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrUndecided)
+	})
+}

@@ -150,19 +150,6 @@ func TestDo_SkipsFunctionWithoutLock(t *testing.T) {
 	}
 }
 
-func TestTryDo_CanceledContextIsError(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		ran, err := redlock.TryDo(ctx, cl.Client().Mutex("a"), locktest.Noop)
-		if ran {
-			t.Error("ran")
-		}
-		locktest.WantErr(t, err, context.Canceled)
-		cl.WantFree()
-	})
-}
-
 func TestDo_ReleasesOnPanic(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		m := cl.Client().Mutex("a")

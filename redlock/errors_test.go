@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
@@ -446,3 +447,25 @@ func errorCases() []errorCase {
 		}, []string{"no quorum", "node"}},
 	}
 }
+
+// A cause of cancellation can be the error of another call, as with errgroup.
+func TestErrHeld_IsOnlyAboutThisLock(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.Acquire(t, c.Mutex("held"))
+		_, held := c.Mutex("held").TryAcquire(t.Context())
+		locktest.WantErr(t, held, redlock.ErrHeld, locktest.Not(redlock.ErrUndecided))
+
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(held)
+		_, err := c.Mutex("free").Acquire(ctx)
+		locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrHeld))
+
+		_, err = c.Mutex("free", redlock.WithFence(failingGuard{held})).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrNotFenced, locktest.Not(redlock.ErrHeld))
+	})
+}
+
+type failingGuard struct{ err error }
+
+func (g failingGuard) Check(context.Context, string, fencing.Token) error { return g.err }

@@ -333,3 +333,20 @@ func quorumTTL(t *testing.T, cl *locktest.Cluster, l *redlock.Lease) time.Durati
 	}
 	return 0
 }
+
+func TestUntil_IsNotMovedByPause(t *testing.T) {
+	for _, maxHold := range []time.Duration{0, ttl / 2} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			// The clock lags and then catches up, so that the client finds its deadline in the past, as after a pause.
+			var clock locktest.FakeClock
+			clock.Advance(-3 * ttl)
+			l := locktest.Acquire(t, cl.ClientWithClock(&clock).Mutex("a", redlock.WithMaxHold(maxHold)))
+			deadline := l.Until()
+			clock.Advance(3 * ttl)
+			<-l.Context().Done()
+			if moved := l.Until().Sub(deadline); moved != 0 {
+				t.Errorf("maximum hold %v: the end has moved by %v", maxHold, moved)
+			}
+		})
+	}
+}

@@ -290,3 +290,26 @@ func acquireWithTimeouts(t *testing.T, c *locktest.Client, timeouts ...time.Dura
 	wg.Wait()
 	return errs
 }
+
+// The holder has gone, and the vote stays split. The callers overlap, and each gives up after a few attempts.
+func TestLocalQueue_ForgetsHolderInLastingSplit(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		c.Inject(locktest.Latency(5 * ms))
+		l := locktest.Acquire(t, cl.Client().Mutex("a"))
+		errs := make([]error, 60)
+		var wg sync.WaitGroup
+		for i := range errs {
+			if i == 10 {
+				locktest.Release(t, l)
+				cl.Nodes[0].Set("lock:a", "crashed")
+				cl.Nodes[2].Stop()
+			}
+			wg.Go(func() { _, errs[i] = c.Mutex("a", redlock.WithWait(50*ms)).Acquire(t.Context()) })
+			time.Sleep(20 * ms)
+		}
+		wg.Wait()
+		locktest.WantErr(t, errs[0], redlock.ErrHeld)
+		locktest.WantErr(t, errs[len(errs)-1], redlock.ErrUndecided, locktest.Not(redlock.ErrHeld))
+	})
+}

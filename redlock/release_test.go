@@ -403,3 +403,18 @@ func TestRelease_DoesNotOutwaitRenewal(t *testing.T) {
 		})
 	}
 }
+
+func TestRelease_LogsLossThatItFinds(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option())
+		lost := locktest.Acquire(t, c.Mutex("lost"))
+		locktest.Acquire(t, c.Mutex("kept"))
+		locktest.DeleteLocks(t, cl.Nodes, lost)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(lost.Release(ctx))
+		locktest.WantErr(t, c.Shutdown(ctx), nil) // its cause says nothing about the other lease
+		locktest.WantLines(t, log.Since(0), `level=WARN msg="redlock: lease lost" name=lost `+
+			`reason="the release found that most masters no longer had it (n1: refused, not held)"`)
+	})
+}

@@ -446,3 +446,31 @@ func TestSemaphore_ReleaseReachesMasterThatFailedAfterGrant(t *testing.T) {
 		cl.WantNoLeaks(time.Second)
 	})
 }
+
+// The first master has missed the permit in slot 0, and so offers it before the free slot 1. The third is down.
+func TestSemaphore_FindsPermitBehindVacantSlot(t *testing.T) {
+	const permits = 40
+	for seed := range 3 {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c, bySlot := cl.Client(locktest.Seeded(seed)), make([]*redlock.Lease, permits)
+			sem := c.Semaphore("a", permits)
+			for range permits {
+				l := locktest.Acquire(t, sem)
+				bySlot[l.Permit()] = l
+			}
+			locktest.Release(t, bySlot[0])
+			c.Links[0].Inject(locktest.Disconnect)
+			locktest.Acquire(t, sem)
+			time.Sleep(time.Second)
+			c.Links[0].Inject(nil)
+			cl.Nodes[2].Stop()
+			locktest.Release(t, bySlot[1])
+
+			caller := cl.Client(locktest.Seeded(seed))
+			caller.Inject(locktest.Latency(20 * ms))
+			locktest.WantTry(t, caller.Semaphore("a", permits), nil)
+			time.Sleep(time.Second)
+			locktest.Acquire(t, caller.Semaphore("a", permits, redlock.WithWait(time.Second)))
+		})
+	}
+}

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +15,6 @@ import (
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
-	"github.com/redquorum/locks/redlock/httplock"
 )
 
 // Each caller is nearest to a different healthy master, so their first attempts split the vote.
@@ -443,39 +439,6 @@ func TestTry_DeadlineReportsSplitVote(t *testing.T) {
 	})
 }
 
-// Votes often split during a handoff, which must not hide the holder that the wait has seen until then.
-func TestAcquire_UndecidedUnlessItSawHolder(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.SetLock(t, cl.Nodes[0], "a", "x", ttl)
-		locktest.SetLock(t, cl.Nodes[1], "a", "x", 990*ms)
-		cl.Nodes[2].Stop()
-		m := cl.Client().Mutex("a", redlock.WithWait(time.Second))
-		_, err := m.Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrNotAcquired, locktest.Not(redlock.ErrUndecided))
-		_, err = m.Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrUndecided)
-	})
-}
-
-func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
-	for competitorStays, want := range map[time.Duration]int{
-		locktest.NodeTimeout + 5*ms: http.StatusOK, ttl: http.StatusServiceUnavailable,
-	} {
-		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			locktest.SetLock(t, cl.Nodes[0], "a", "competitor", competitorStays)
-			cl.Nodes[2].Freeze()
-			m, response := cl.Client().Mutex("a"), httptest.NewRecorder()
-			locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m },
-				httplock.WithLogger(slog.New(slog.DiscardHandler)))
-			locked(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response,
-				httptest.NewRequest(http.MethodPost, "/", http.NoBody))
-			if response.Code != want {
-				t.Errorf("status %d, want %d", response.Code, want)
-			}
-		})
-	}
-}
-
 // TryAcquire leaves no ticket, even if the lock is held or a node is down.
 func TestTry_LeavesNoKeys(t *testing.T) {
 	t.Parallel()
@@ -537,4 +500,28 @@ func TestTry_BoundedOnSplitVote(t *testing.T) {
 			cl.WantLocks(2)
 		})
 	}
+}
+
+// Every release of "a" reserves it for a group, which cannot use it while "b" is held.
+func TestTry_OutlastsUnusableReservation(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c, waiting := cl.Client(), cl.Client()
+		c.Inject(locktest.Latency(ms))
+		waiting.Inject(locktest.Latency(2 * ms))
+		b := locktest.Acquire(t, c.Mutex("b"))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer locktest.Release(t, b)
+		wg.Go(func() { _ = redlock.Do(t.Context(), waiting.Group([]string{"a", "b"}), locktest.Noop) })
+		time.Sleep(time.Second)
+		for i := range 20 {
+			ran, err := redlock.TryDo(t.Context(), c.Mutex("a"), func(context.Context) error {
+				time.Sleep(300 * ms)
+				return nil
+			})
+			if !ran || err != nil {
+				t.Fatalf("call %d: ran: %v, error: %v", i, ran, err)
+			}
+		}
+	})
 }

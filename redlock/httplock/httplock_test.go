@@ -395,3 +395,22 @@ func TestMiddleware_RefusesAfterOneTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
+	for competitorStays, want := range map[time.Duration]int{
+		locktest.NodeTimeout + 5*time.Millisecond: http.StatusOK, 10 * time.Second: http.StatusServiceUnavailable,
+	} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.SetLock(t, cl.Nodes[0], "a", "competitor", competitorStays)
+			cl.Nodes[2].Freeze()
+			m, response := cl.Client().Mutex("a"), httptest.NewRecorder()
+			locked := httplock.Middleware(func(*http.Request) redlock.Locker { return m },
+				httplock.WithLogger(slog.New(slog.DiscardHandler)))
+			locked(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(response,
+				httptest.NewRequest(http.MethodPost, "/", http.NoBody))
+			if response.Code != want {
+				t.Errorf("status %d, want %d", response.Code, want)
+			}
+		})
+	}
+}

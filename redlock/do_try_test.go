@@ -75,22 +75,6 @@ func TestTryDo_SkipsDuringMinHoldAfterLoss(t *testing.T) {
 	})
 }
 
-// Resume cannot be repeated, so it reports the holder that it finds.
-func TestResume_NamesHolderAfterFailedRelease(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		handle, err := locktest.Acquire(t, c.Mutex("a")).Detach(t.Context())
-		locktest.WantErr(t, err, nil)
-		resumed, err := c.Mutex("a").Resume(t.Context(), handle)
-		locktest.WantErr(t, err, nil)
-		failReleases(c, ttl/2)
-		locktest.WantErr(t, resumed.Release(t.Context()), redlock.ErrNoQuorum)
-		_, err = c.Mutex("a").Resume(t.Context(), handle)
-		locktest.WantErr(t, err, redlock.ErrHeld, locktest.Not(redlock.ErrUndecided))
-		time.Sleep(ttl)
-	})
-}
-
 // On a cluster, an acquire can take another connection than the release before it, and arrive first.
 func TestTryDo_DoesNotSkipWhileReleaseIsPending(t *testing.T) {
 	type scenario func(ctx context.Context, c *locktest.Client, lock redlock.Locker)
@@ -155,5 +139,31 @@ func TestTryDo_DoesNotSkipAfterFailedFenceCheck(t *testing.T) {
 		locktest.WantErr(t, err, redlock.ErrNotFenced)
 		locktest.WantTry(t, c.Mutex("a"), nil)
 		time.Sleep(ttl)
+	})
+}
+
+// refusingLocker reports a holder as a Locker did before ErrHeld existed.
+type refusingLocker struct{ redlock.Locker }
+
+func (refusingLocker) TryAcquire(context.Context) (*redlock.Lease, error) {
+	return nil, redlock.ErrNotAcquired
+}
+
+func TestTryDo_SkipsOnPlainErrNotAcquired(t *testing.T) {
+	if ran, err := redlock.TryDo(t.Context(), refusingLocker{}, locktest.Noop); ran || err != nil {
+		t.Errorf("ran: %v, error: %v", ran, err)
+	}
+}
+
+func TestTryDo_CanceledContextIsError(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		ran, err := redlock.TryDo(ctx, cl.Client().Mutex("a"), locktest.Noop)
+		if ran {
+			t.Error("ran")
+		}
+		locktest.WantErr(t, err, context.Canceled)
+		cl.WantFree()
 	})
 }

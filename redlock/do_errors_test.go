@@ -86,3 +86,23 @@ func TestDo_MarksNothingElseAsDone(t *testing.T) {
 		})
 	}
 }
+
+func TestDo_LossNeverMatchesCanceled(t *testing.T) {
+	locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.Client()
+		for _, lastStep := range []func(context.Context, *redlock.Lease) error{
+			func(ctx context.Context, l *redlock.Lease) error { return l.Verify(ctx) },
+			func(ctx context.Context, l *redlock.Lease) error { return l.Extend(ctx, ttl) },
+			func(ctx context.Context, _ *redlock.Lease) error {
+				return redlock.Do(ctx, c.Mutex("inner"), locktest.Noop)
+			},
+		} {
+			err := redlock.Do(t.Context(), newLock(c.Client, redlock.WithMaxHold(time.Second)), func(ctx context.Context) error {
+				lease, _ := redlock.FromContext(ctx)
+				<-ctx.Done()
+				return lastStep(ctx, lease)
+			})
+			locktest.WantErr(t, err, redlock.ErrLeaseLost, locktest.Not(context.Canceled))
+		}
+	})
+}

@@ -104,12 +104,16 @@ func (o outcome) changeFrom(before outcome) string {
 	return ""
 }
 
-// upgradeNotes returns docs/upgrading.md with white space collapsed.
+// upgradeNotes returns the pages on upgrading, with white space collapsed.
 func upgradeNotes(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(currentTree, "docs", "upgrading.md"))
-	must(t, err)
-	return strings.Join(strings.Fields(string(page)), " ")
+	var words []string
+	for _, name := range []string{"upgrading.md", "upgrading-untagged.md"} {
+		page, err := os.ReadFile(filepath.Join(currentTree, "docs", name))
+		must(t, err)
+		words = append(words, strings.Fields(string(page))...)
+	}
+	return strings.Join(words, " ")
 }
 
 func TestOutcome_ChangeFrom(t *testing.T) {

@@ -18,7 +18,7 @@ type Card struct {
 	MaxTTL  time.Duration `json:"maxTTL"`        // 0: the restart guard is off
 	Nodes   []string      `json:"nodes"`         // the masters, as that client names them
 	Servers [][]string    `json:"servers"`       // by node: the result of identities
-	DBs     []int         `json:"dbs,omitempty"` // by node: the database, or UnknownDB; format 4 lacks it
+	DBs     []int         `json:"dbs,omitempty"` // by node: the database, or UnknownDB; absent in format 4 (see the Makefile)
 }
 
 // UnknownDB stands for the database of a master whose client does not reveal it.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -52,14 +53,7 @@ var primitives = []struct {
 		}
 		return redlock.Do(ctx, catalog.Reader(), work)
 	}},
-	{"cron", []string{"nightly"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
-		if err := client.WaitReady(ctx); err != nil {
-			return err
-		}
-		nightly := client.Mutex("nightly", redlock.WithMinHold(30*time.Second))
-		_, err := redlock.TryDo(ctx, nightly, work)
-		return err
-	}},
+	{"cron", []string{"nightly"}, runNightly},
 	{"lead", []string{"planner"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return redlock.Lead(ctx, client.Mutex("planner"), work)
 	}},
@@ -102,5 +96,32 @@ func TestDo_ReleaseCancelsFunction(t *testing.T) {
 		if !errors.Is(err, redlock.ErrReleased) {
 			t.Errorf("error %v, want %v", err, redlock.ErrReleased)
 		}
+	})
+}
+
+// runNightly is the README's cron job.
+func runNightly(ctx context.Context, client *redlock.Client, work workFunc) error {
+	ready, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	if err := client.WaitReady(ready); err != nil {
+		return err
+	}
+	nightly := client.Mutex("nightly", redlock.WithMinHold(30*time.Second))
+	_, err := redlock.TryDo(ctx, nightly, work)
+	return err
+}
+
+func TestReadme_CronJobLimitsOnlyItsWait(t *testing.T) {
+	eachClient(t, func(t *testing.T, fake *fakelock.Fake) {
+		var ranFor time.Duration
+		err := runNightly(t.Context(), fake.Client(), func(ctx context.Context) error {
+			ranFor = locktest.Elapsed(func() { locktest.Sleep(ctx, 4*time.Minute) })
+			return ctx.Err()
+		})
+		if err != nil || ranFor < 4*time.Minute {
+			t.Errorf("the job ran for %v: %v", ranFor, err)
+		}
+		stopMasters(fake)
+		locktest.WantErr(t, runNightly(t.Context(), fake.Client(), locktest.Noop), context.DeadlineExceeded)
 	})
 }

@@ -30,6 +30,26 @@ func ExampleSQLGuard_Tx() {
 	_ = SaveReport(ctx, guard, "report", "final", token) // matches fencing.ErrStale if a later holder was there
 }
 
+// Fence a write under every name of a lock. The arguments come from Lease.Names and Lease.Token in package redlock.
+func ExampleSQLGuard_TxAll() {
+	db := sql.OpenDB(&fakeDB{rows: []driver.Value{int64(34)}}) // stands in for a database that has seen token 34
+	defer db.Close()
+	guard := fencing.NewSQLGuard(db, fencing.PostgreSQL)
+
+	for _, token := range []fencing.Token{34, 33} {
+		err := guard.TxAll(context.Background(), []string{"seat:1A", "seat:1B"}, token, func(*sql.Tx) error {
+			fmt.Println("swapping the seats with token", token)
+			return nil
+		})
+		if err != nil {
+			fmt.Println(err)
+		}
+	}
+	// Output:
+	// swapping the seats with token 34
+	// fencing: stale token: "seat:1A": 33 is lower than 34, the highest seen
+}
+
 // Check the token first in a transaction that the caller, or its database library, has begun.
 func ExampleCheckTxQuery() {
 	ctx := context.Background()

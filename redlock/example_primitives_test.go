@@ -20,14 +20,14 @@ func ExampleGroup() {
 	seats := client.Group([]string{"seat:1B", "seat:1A"})
 	err = redlock.Do(context.Background(), seats, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)
-		fmt.Println(lease.Name())
+		fmt.Println(lease.Names())
 		_, err := client.Mutex("seat:1A").TryAcquire(context.Background())
-		fmt.Println(errors.Is(err, redlock.ErrNotAcquired))
+		fmt.Println(errors.Is(err, redlock.ErrHeld))
 		return nil
 	})
 	fmt.Println(err)
 	// Prints:
-	// seat:1A,seat:1B
+	// [seat:1A seat:1B]
 	// true
 	// <nil>
 }
@@ -51,7 +51,7 @@ func ExampleSemaphore() {
 		panic(err)
 	}
 	_, err = permit.TryAcquire(ctx)
-	fmt.Println("a third:", errors.Is(err, redlock.ErrNotAcquired))
+	fmt.Println("a third:", errors.Is(err, redlock.ErrHeld))
 
 	_ = first.Release(ctx)
 	_, err = permit.TryAcquire(ctx)
@@ -110,7 +110,7 @@ func ExampleRWMutex() {
 	_, err = catalog.Reader().TryAcquire(ctx)
 	fmt.Println("another reader:", err)
 	_, err = catalog.Writer().TryAcquire(ctx)
-	fmt.Println("a writer:", errors.Is(err, redlock.ErrNotAcquired))
+	fmt.Println("a writer:", errors.Is(err, redlock.ErrHeld))
 	_ = reader.Release(ctx)
 	// Prints:
 	// another reader: <nil>

@@ -92,10 +92,10 @@ func ExampleDo() {
 		fmt.Println("the invoice is sent, and the lock will expire")
 	case errors.Is(err, redlock.ErrLeaseLost):
 		fmt.Println("the work may have overlapped with another holder:", err)
-	case errors.Is(err, redlock.ErrNotAcquired):
+	case errors.Is(err, redlock.ErrHeld):
 		fmt.Println("still busy after 5 seconds")
 	case err != nil:
-		fmt.Println("an outage, or the function failed:", err)
+		fmt.Println("the lock was unavailable, or the function failed:", err)
 	}
 	// Prints: sending the invoice
 }
@@ -174,7 +174,7 @@ func ExampleMutex_Acquire() {
 	}
 	defer func() { _ = held.Release(ctx) }()
 	_, err = client.Mutex("seat:A1", redlock.WithWait(time.Second)).Acquire(ctx)
-	fmt.Println("contended:", errors.Is(err, redlock.ErrNotAcquired))
+	fmt.Println("contended:", errors.Is(err, redlock.ErrHeld))
 	fmt.Println("timed out:", errors.Is(err, redlock.ErrWaitExpired))
 	fmt.Println("outage:", errors.Is(err, redlock.ErrNoQuorum))
 	// Prints:

@@ -11,9 +11,9 @@ import (
 )
 
 // retryTx is the loop of docs/fencing.md.
-func retryTx(ctx context.Context, guard *fencing.SQLGuard, name string, token fencing.Token, write func(*sql.Tx) error) error {
+func retryTx(ctx context.Context, guard *fencing.SQLGuard, names []string, token fencing.Token, write func(*sql.Tx) error) error {
 	for {
-		if err := guard.Tx(ctx, name, token, write); !fencing.IsConflict(err) {
+		if err := guard.TxAll(ctx, names, token, write); !fencing.IsConflict(err) {
 			return err
 		}
 	}
@@ -25,7 +25,7 @@ func conflictInFunction(t *testing.T, d database) {
 	mustExec(t, s.db, "INSERT INTO writes (name, what) VALUES ('a', 'first')")
 	guard := s.guard.WithTxOptions(&sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 	calls := 0
-	err := retryTx(t.Context(), guard, "a", 33, func(tx *sql.Tx) error {
+	err := retryTx(t.Context(), guard, []string{"a"}, 33, func(tx *sql.Tx) error {
 		var what string
 		if err := tx.QueryRow("SELECT what FROM writes").Scan(&what); err != nil {
 			return err

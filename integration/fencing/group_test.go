@@ -96,7 +96,11 @@ func (s store) writeInOwnTx(ctx context.Context, guard *fencing.SQLGuard, lease 
 		return err
 	}
 	defer func() { _ = tx.Rollback() }()
-	for _, name := range lease.Names() {
+	names := lease.Names()
+	if len(names) == 0 { // a nil lease, as from FromContext outside a lock
+		return errors.New("this write needs a lock")
+	}
+	for _, name := range names {
 		if err := fencing.CheckTx(ctx, guard, tx.QueryRowContext, name, lease.Token()); err != nil {
 			return err
 		}
@@ -111,6 +115,15 @@ func testLateWriteOfGroup(t *testing.T, s store) {
 	fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Hour), redlock.WithNodeTimeout(time.Minute)))
 	c := fake.Client()
 	group, overlapping, member := c.Group([]string{"a", "b"}), c.Group([]string{"b", "c"}), c.Mutex("b")
+	t.Run("no lease", func(t *testing.T) {
+		none, _ := redlock.FromContext(t.Context())
+		for _, write := range []fencedWrite{writeUnderNames, writeDuringUpgrade, s.writeInOwnTx} {
+			if write(t.Context(), s.guard, none, put("no lease", "unfenced")) == nil {
+				t.Error("a write outside a lock has succeeded")
+			}
+		}
+		s.wantWritten(t, "no lease")
+	})
 	for name, test := range map[string]struct {
 		paused, next         redlock.Locker
 		lateWrite, nextWrite fencedWrite // without nextWrite, the successor only acquires

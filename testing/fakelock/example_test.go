@@ -23,7 +23,7 @@ func Example() {
 
 	fake.Hold("seat:A1")
 	_, err := seat.TryAcquire(t.Context())
-	fmt.Println("held elsewhere:", errors.Is(err, redlock.ErrNotAcquired))
+	fmt.Println("held elsewhere:", errors.Is(err, redlock.ErrHeld))
 
 	fake.Free("seat:A1")
 	lease, err := seat.TryAcquire(t.Context())
@@ -50,7 +50,7 @@ func ExampleFake_Hold() {
 		client.RWMutex("orders").Reader(),
 	} {
 		_, err := lock.TryAcquire(t.Context())
-		fmt.Println(errors.Is(err, redlock.ErrNotAcquired))
+		fmt.Println(errors.Is(err, redlock.ErrHeld))
 	}
 	// Output:
 	// true

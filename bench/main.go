@@ -53,7 +53,7 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 		return drainQueues(ctx, out, p.waiters)
 	}
 	if p.overload {
-		return overload(ctx, out, p.overloadPlot)
+		return p.compareOverload(ctx, out)
 	}
 	if p.kinds {
 		return p.compareKinds(ctx, out)
@@ -86,7 +86,7 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	return errors.Join(fail(ctx, out), hold(ctx, out), crowd(ctx, out), holdFarAway(ctx, out), drainQueues(ctx, out, 3),
-		overload(ctx, out, p.overloadPlot))
+		p.compareOverload(ctx, out))
 }
 
 // A plan has the settings from the command line.

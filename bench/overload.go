@@ -40,8 +40,8 @@ type loadCurve struct {
 	lost    int // of the leases that redlock's clients hold meanwhile
 }
 
-// overload prints throughput against offered load, on masters that have little CPU. It draws it too, unless plot is "".
-func overload(ctx context.Context, out io.Writer, plot string) error {
+// compareOverload prints and draws throughput against offered load, on masters that have little CPU.
+func (p *plan) compareOverload(ctx context.Context, out io.Writer) error {
 	if runtime.GOOS != "linux" {
 		fmt.Fprint(out, "Overload: only measured on Linux\n\n")
 		return nil
@@ -52,24 +52,50 @@ func overload(ctx context.Context, out io.Writer, plot string) error {
 	fmt.Fprintln(out)
 	var curves []loadCurve
 	for _, masters := range []int{1, 3} {
-		for _, c := range overloaded {
-			curve, err := measureCurve(ctx, c, masters)
-			if err != nil {
-				return err
+		runs := make([][]loadCurve, len(overloaded))
+		for range p.reps {
+			for i, c := range overloaded {
+				curve, err := measureCurve(ctx, c, masters)
+				if err != nil {
+					return err
+				}
+				curve.print(out)
+				runs[i] = append(runs[i], curve)
 			}
-			printRates(out, fmt.Sprintf("N=%d %s", masters, c.name), curve.served)
-			if c.name == ours {
-				fmt.Fprintf(out, ", %d of %d leases lost", curve.lost, fleetSize)
-			}
-			fmt.Fprintln(out)
-			curves = append(curves, curve)
+		}
+		for _, repetitions := range runs {
+			curves = append(curves, medianCurve(repetitions))
 		}
 	}
+	fmt.Fprintf(out, "\nMedians of %d repetitions:\n", p.reps)
+	for _, curve := range curves {
+		curve.print(out)
+	}
 	fmt.Fprintln(out)
-	if plot == "" {
+	if p.overloadPlot == "" {
 		return nil
 	}
-	return drawCurves(plot, curves)
+	return drawCurves(p.overloadPlot, curves)
+}
+
+// medianCurve returns the median throughput at each rate, and the most leases that any repetition has lost.
+func medianCurve(repetitions []loadCurve) loadCurve {
+	median := loadCurve{library: repetitions[0].library, masters: repetitions[0].masters}
+	for i := range offered {
+		median.served = append(median.served, spreadOf(repetitions, func(c loadCurve) float64 { return c.served[i] }).median)
+	}
+	for _, c := range repetitions {
+		median.lost = max(median.lost, c.lost)
+	}
+	return median
+}
+
+func (c loadCurve) print(out io.Writer) {
+	printRates(out, fmt.Sprintf("N=%d %s", c.masters, c.library), c.served)
+	if c.library == ours {
+		fmt.Fprintf(out, ", %d of %d leases lost", c.lost, fleetSize)
+	}
+	fmt.Fprintln(out)
 }
 
 func printRates(out io.Writer, label string, rates []float64) {

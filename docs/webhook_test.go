@@ -26,8 +26,8 @@ func (j *remoteJobs) SaveHandle(_ context.Context, id int, handle string) error 
 func (j *remoteJobs) Start(context.Context, int) error { return j.startErr }
 
 // startJob and returnPermit are the recipe for a remote job.
-func startJob(ctx context.Context, encoders *redlock.Semaphore, jobs *remoteJobs, id int) error {
-	lease, err := encoders.Acquire(ctx)
+func startJob(ctx context.Context, client *redlock.Client, jobs *remoteJobs, id int) error {
+	lease, err := client.Semaphore("encoders", 3, redlock.WithTTL(time.Hour)).Acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -37,12 +37,13 @@ func startJob(ctx context.Context, encoders *redlock.Semaphore, jobs *remoteJobs
 		return err
 	}
 	if err := jobs.SaveHandle(ctx, id, handle); err != nil { // first, as the webhook may arrive at once
-		return errors.Join(err, returnPermit(ctx, encoders, handle))
+		return errors.Join(err, returnPermit(ctx, client, handle))
 	}
 	return jobs.Start(ctx, id) // after an error the job may still run, so it keeps its permit
 }
 
-func returnPermit(ctx context.Context, encoders *redlock.Semaphore, handle string) error {
+func returnPermit(ctx context.Context, client *redlock.Client, handle string) error {
+	encoders := client.Semaphore("encoders", 3) // with the short default TTL, in case this process crashes
 	lease, err := encoders.Resume(context.WithoutCancel(ctx), handle)
 	if err == nil {
 		err = lease.Release(ctx)
@@ -53,52 +54,52 @@ func returnPermit(ctx context.Context, encoders *redlock.Semaphore, handle strin
 	return err
 }
 
-// eachJobService calls f with a semaphore of one permit.
+// eachJobService calls f with a view of the semaphore that is full as soon as one job has a permit.
 func eachJobService(t *testing.T, f func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs)) {
 	t.Helper()
 	eachClient(t, func(t *testing.T, fake *fakelock.Fake) {
-		f(t, fake, fake.Client().Semaphore("encoders", 1, redlock.WithTTL(time.Hour)), &remoteJobs{handles: map[int]string{}})
+		f(t, fake, fake.Client().Semaphore("encoders", 1), &remoteJobs{handles: map[int]string{}})
 	})
 }
 
 func TestRecipe_RepeatedWebhookReturnsOnePermit(t *testing.T) {
 	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
-		locktest.WantErr(t, startJob(t.Context(), encoders, jobs, 1), nil)
+		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), nil)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		results := make(chan error)
 		for range 3 {
-			go func() { results <- returnPermit(t.Context(), encoders, jobs.handles[1]) }()
+			go func() { results <- returnPermit(t.Context(), fake.Client(), jobs.handles[1]) }()
 		}
 		locktest.WantErr(t, errors.Join(<-results, <-results, <-results), nil)
 		synctest.Wait()
 		locktest.WantTry(t, encoders, nil)
 
-		locktest.WantErr(t, startJob(t.Context(), encoders, jobs, 2), nil)
-		locktest.WantErr(t, returnPermit(t.Context(), encoders, jobs.handles[1]), nil)
+		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 2), nil)
+		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[1]), nil)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		stopMasters(fake)
-		locktest.WantErr(t, returnPermit(t.Context(), encoders, jobs.handles[2]), redlock.ErrNoQuorum)
+		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[2]), redlock.ErrNoQuorum)
 	})
 }
 
 func TestRecipe_MissingWebhookCostsOneTTL(t *testing.T) {
-	eachJobService(t, func(t *testing.T, _ *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
-		locktest.WantErr(t, startJob(t.Context(), encoders, jobs, 1), nil)
+	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
+		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), nil)
 		time.Sleep(time.Hour - time.Second)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		time.Sleep(2 * time.Second)
 		locktest.WantTry(t, encoders, nil)
-		locktest.WantErr(t, returnPermit(t.Context(), encoders, jobs.handles[1]), nil)
+		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[1]), nil)
 	})
 }
 
 func TestRecipe_FailedJobKeepsPermitOnlyIfItMayRun(t *testing.T) {
-	eachJobService(t, func(t *testing.T, _ *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
+	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
 		jobs.saveErr = errOverloaded
-		locktest.WantErr(t, startJob(t.Context(), encoders, jobs, 1), errOverloaded)
+		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), errOverloaded)
 		locktest.WantTry(t, encoders, nil)
 		jobs.saveErr, jobs.startErr = nil, errOverloaded
-		locktest.WantErr(t, startJob(t.Context(), encoders, jobs, 2), errOverloaded)
+		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 2), errOverloaded)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 	})
 }

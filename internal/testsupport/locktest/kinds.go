@@ -16,6 +16,7 @@ type Factory = func(c *redlock.Client, opts ...redlock.Option) redlock.Locker
 // A Resumer is a lock whose leases can be detached.
 type Resumer interface {
 	redlock.Locker
+	// Resume takes over a detached lock.
 	Resume(ctx context.Context, handle string) (*redlock.Lease, error)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -74,9 +75,9 @@ func playRedlock(ctx context.Context, load semaphoreLoad) (_ []permitUse, err er
 func (load semaphoreLoad) runCaller(ctx context.Context, c *redlock.Client, start time.Time) (uses []permitUse, err error) {
 	for asked := time.Since(start); asked < load.Length && err == nil; asked = time.Since(start) {
 		err = asRequest(ctx, serviceFrames, func(ctx context.Context) error {
-			return redlock.Do(ctx, c.Semaphore("busy", load.Permits), func(context.Context) error {
+			return redlock.Do(ctx, c.Semaphore("busy", load.Permits), func(ctx context.Context) error {
 				granted := time.Since(start)
-				time.Sleep(load.Hold/2 + rand.N(load.Hold))
+				await.Sleep(load.Hold/2+rand.N(load.Hold), ctx.Done(), nil)
 				uses = append(uses, permitUse{asked, granted, time.Since(start)})
 				return nil
 			})

@@ -81,7 +81,8 @@ func (c *cell) play(end ending) error {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	defer cancel()
 	return c.run(ctx, c, func(ctx context.Context) error {
-		if c.runs++; c.runs > 1 { // Lead has won the lock again
+		c.runs++
+		if c.runs > 1 { // Lead has won the lock again
 			return nil
 		}
 		c.ctx, c.cancel = ctx, cancel

@@ -23,7 +23,8 @@ func TestReleases_RespectHandedPermits(t *testing.T) {
 			holder, waiter := start(t, released, "semaphore", urls), start(t, released, "semaphore", urls)
 			open := func() (*redlock.Client, *redlock.Semaphore) {
 				client := locktest.OpenURLs(t, urls)
-				return client, client.Semaphore(t.Name(), 2, redlock.WithTTL(time.Minute))
+				semaphore := client.Semaphore(t.Name(), 2, redlock.WithTTL(time.Minute))
+				return client, semaphore
 			}
 			holder.call("acquire")
 			client, semaphore := open()

@@ -226,6 +226,38 @@ func TestPartition_ReleaseRemovesLateTicket(t *testing.T) {
 	}
 }
 
+// At its old position, a waiter that reaches only a minority would block the waiters whose quorum needs that minority.
+func TestPartition_CutOffWaiterRetriesFromEndOfQueue(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			newLock := locktest.ExclusiveKinds[kind]
+			held := locktest.Acquire(t, newLock(cl.Client().Client, redlock.WithTTL(time.Minute)))
+			c := cl.Client()
+			lastTicket := func() node.Ticket {
+				attempts := c.Sent(node.Acquire)
+				return *attempts[len(attempts)-1].Op.Ticket
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			var waiter sync.WaitGroup
+			waiter.Go(func() { _, _ = newLock(c.Client).Acquire(ctx) })
+			time.Sleep(2 * time.Second)
+			if ticket := lastTicket(); ticket.Number == 0 || !ticket.Settled {
+				t.Errorf("%s: ticket with a quorum = %+v, want a settled number", kind, ticket)
+			}
+			for _, link := range c.Links[1:] {
+				link.Inject(locktest.Disconnect)
+			}
+			time.Sleep(5 * time.Second)
+			if ticket := lastTicket(); ticket.Number != 0 || ticket.Settled {
+				t.Errorf("%s: ticket without a quorum = %+v, want no number", kind, ticket)
+			}
+			cancel()
+			waiter.Wait()
+			locktest.Release(t, held)
+		})
+	}
+}
+
 // A waiter retries without its number after an outage, and must get its position back before the release.
 func TestPartition_WaiterRegainsPosition(t *testing.T) {
 	for _, kind := range locktest.FairKinds {

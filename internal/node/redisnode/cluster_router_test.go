@@ -1,7 +1,12 @@
 package redisnode
 
 import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -288,6 +293,58 @@ func TestRouter_UnfinishedRedirectIsTemporary(t *testing.T) {
 		})
 	}
 }
+
+// A call that was queued for the new shard can still go to the old one, whose redirect then names the call's own shard.
+// That happens if the map is reloaded from a server that is out of date, or from a removed one, whose map is empty.
+func TestRouter_UnfinishedRedirectIsTemporaryAfterMapChanges(t *testing.T) {
+	for name, owner := range map[string]string{"outdated": oldShard, "empty": ""} {
+		var breaker circuitBreaker
+		open := func(opt *redis.ClusterOptions) *Node {
+			for port := range 16 { // if the map is empty, go-redis picks any server that it knows
+				opt.Addrs = append(opt.Addrs, fmt.Sprint("192.0.2.3:", 1+port))
+			}
+			opt.NewClient = func(shard *redis.Options) *redis.Client {
+				if shard.Addr == newShard {
+					shard.Limiter = &breaker
+				}
+				return redis.NewClient(shard)
+			}
+			return wrapped(opt)
+		}
+		runFakeCluster(t, name, withRedirects(open, 3), func(t *testing.T, f *fakeCluster) {
+			f.redirectAcquire(replyMoved, 0, 3*moment, replyGranted)
+			for range 200 {
+				breaker.isOpen.Store(false)
+				f.learnOfOwner(newShard)
+				var calls sync.WaitGroup
+				for _, holder := range []string{"in flight", "queued"} {
+					calls.Go(func() {
+						if v := nodetest.Ask(f, op(node.Acquire, "x", holder)); v.Permanent {
+							t.Errorf("%s: %v is permanent", holder, v.Err)
+						}
+					})
+					time.Sleep(moment)
+				}
+				f.learnOfOwner(owner)
+				breaker.isOpen.Store(true)
+				calls.Wait()
+				synctest.Wait() // for the reloads
+			}
+		})
+	}
+}
+
+// circuitBreaker is a [redis.Limiter] that keeps go-redis from using a server while it is open.
+type circuitBreaker struct{ isOpen atomic.Bool }
+
+func (b *circuitBreaker) Allow() error {
+	if b.isOpen.Load() {
+		return errors.New("the circuit is open")
+	}
+	return nil
+}
+
+func (*circuitBreaker) ReportResult(error) {}
 
 func TestRouter_EndlessRedirectIsPermanent(t *testing.T) {
 	for name, open := range transports {

@@ -14,7 +14,7 @@ import (
 	"github.com/redquorum/locks/testing/masters"
 )
 
-// A release cannot resume a permit, but it must count a detached or resumed one, and be woken when that is returned.
+// Even a release that cannot resume permits must count a detached or resumed one, and be woken when that is returned.
 func TestReleases_RespectHandedPermits(t *testing.T) {
 	for _, dir := range releaseTrees(t) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -285,5 +286,54 @@ func TestLatency_BurstFollowsLogin(t *testing.T) {
 			t.Errorf("%d callers have failed", failed)
 		}
 		time.Sleep(time.Second) // for the calls in flight
+	})
+}
+
+// Two older attempts have one grant each, until just after the stall.
+func TestLatency_SplitVoteAfterStallIsRetriedSoon(t *testing.T) {
+	const stall = 2 * time.Second
+	for _, acquire := range []func(redlock.Locker, context.Context) (*redlock.Lease, error){
+		redlock.Locker.Acquire, redlock.Locker.TryAcquire,
+	} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			c := cl.SlowClient()
+			c.Inject(locktest.Latency(ms))
+			locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+			time.Sleep(time.Second)
+			locktest.SetLock(t, cl.Nodes[0], "a", "000", stall+20*ms)
+			locktest.SetLock(t, cl.Nodes[1], "a", "001", stall+20*ms)
+			ends := time.Now().Add(stall)
+			c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: max(ms, time.Until(ends))} })
+			_, err := acquire(c.Mutex("a", redlock.WithFair(true)), t.Context())
+			if late := time.Since(ends); err != nil || late > stall/10 {
+				t.Errorf("%v after the stall: %v", late, err)
+			}
+		})
+	}
+}
+
+// Each client has one master nearby. A retry that took the distance for a stall would overtake the rivals' rollbacks.
+func TestLatency_DistantSplitVoteIsRetriedOnce(t *testing.T) {
+	const distance = 600 * ms
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var callers sync.WaitGroup
+		var winners atomic.Int32
+		for near := range cl.Nodes {
+			c := cl.SlowClient()
+			c.Inject(locktest.Latency(distance))
+			c.Links[near].Inject(nil)
+			callers.Go(func() {
+				time.Sleep(time.Duration(near) * ms)
+				ctx, cancel := context.WithTimeout(t.Context(), 5*distance)
+				defer cancel()
+				if _, err := c.Mutex("a").TryAcquire(ctx); err == nil && len(c.Sent(node.Acquire)) == 2 {
+					winners.Add(1)
+				}
+			})
+		}
+		callers.Wait()
+		if winners.Load() != 1 {
+			t.Errorf("%d callers have won their second attempt", winners.Load())
+		}
 	})
 }

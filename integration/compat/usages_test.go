@@ -103,6 +103,8 @@ var usages = []usage{
 		{text: `redlock status --json`, prints: `"role": "master"`},
 		{text: `redlock list --json 'da*'`, prints: `"name": "daily"`},
 		{text: `redlock release --yes daily && redlock run --wait 30s daily -- true`, prints: "The lock is released"},
+		{text: `redlock run --min-hold 1m other -- true && redlock release --yes --holder '' other`, code: 64,
+			announced: "`redlock release --holder \"\"`", until: "8098b7a"},
 		{text: `redlock doctor --wait 30s`, prints: "^All 3 masters vote"},
 		{text: `redlock version && redlock --help && redlock completion bash`, prints: "(?s)^redlock .*Usage:.*complete"},
 		{text: `redlock run --fair true job -- true`, code: 64, announced: "`redlock run --fair true job`", until: "e186da0"},

@@ -48,7 +48,8 @@ func (m *Mutex) Acquire(ctx context.Context) (*Lease, error) { return m.spec.acq
 func (m *Mutex) TryAcquire(ctx context.Context) (*Lease, error) { return m.spec.tryAcquire(ctx) }
 
 // Resume takes over the lock that [Lease.Detach] left in place. The new lease has its own holder ID, a greater fencing
-// token, and the full TTL and other options of m. Resume does not wait, and succeeds at most once per handle.
+// token, and the full TTL and other options of m. Resume does not wait, and succeeds at most once per handle. White
+// space around the handle is ignored.
 //
 // The error matches [ErrLeaseLost] if the handle was used or the lock has expired, and [ErrHeld] as well if a majority
 // of the masters names another holder. Neither proves that the work is done; see examples/handover. The error matches

@@ -300,7 +300,9 @@ func TestRouter_UnfinishedRedirectIsTemporaryAfterMapChanges(t *testing.T) {
 	for name, owner := range map[string]string{"outdated": oldShard, "empty": ""} {
 		var breaker circuitBreaker
 		open := func(opt *redis.ClusterOptions) *Node {
-			for port := range 16 { // if the map is empty, go-redis picks any server that it knows
+			// If the map is empty, go-redis picks any of the n servers that it knows, and destination is misled once in n⁸
+			// calls. With only two servers, this test would fail by chance.
+			for port := range 16 {
 				opt.Addrs = append(opt.Addrs, fmt.Sprint("192.0.2.3:", 1+port))
 			}
 			opt.NewClient = func(shard *redis.Options) *redis.Client {

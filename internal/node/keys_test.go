@@ -24,6 +24,21 @@ func TestKeys_Layout(t *testing.T) {
 	}
 }
 
+func TestEntry_FindsTombstone(t *testing.T) {
+	const holder = "id job {5}: a b"
+	for _, prefix := range []string{"lock", "", "{app}:locks"} {
+		for _, name := range []string{"a", "a:b:c", "{user}:7", "{x", "x}", "{}", "a b"} {
+			for _, p := range []node.Primitive{node.Mutex, node.Semaphore, node.Writer} {
+				k, err := node.NewKeys(prefix, name)
+				got := string(node.Entry{Key: k.For(p).Copies, Hold: "W " + holder}.AppendTombstone(nil))
+				if want := string(k.AppendTombstone(nil, holder)); err != nil || got != want {
+					t.Errorf("%v: %q, want %q: %v", p, got, want, err)
+				}
+			}
+		}
+	}
+}
+
 func TestNewKeys_RejectsDerivedKey(t *testing.T) {
 	victim, err := node.NewKeys("", "a")
 	if err != nil {

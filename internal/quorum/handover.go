@@ -30,6 +30,8 @@ func (c *Claim) isTooLateToRepair() bool {
 
 // releasePredecessor removes what the acquire has not replaced of the detached claim: its locks on a minority, its
 // index entries and its copies. Its history is unknown here, so every node is treated as in doubt.
+//
+// The tombstones of this release keep the nodes from accepting copies of the claim, so c must have won.
 func (c *Claim) releasePredecessor() {
 	old := &Claim{
 		engine:     c.engine,
@@ -37,7 +39,7 @@ func (c *Claim) releasePredecessor() {
 		primitive:  c.primitive,
 		slot:       c.slot,
 		longestTTL: c.req.Replaces.TTL,
-		foreign:    true,
+		resumed:    true,
 		states:     make([]nodeState, len(c.states)),
 	}
 	unknown := new(node.Call)

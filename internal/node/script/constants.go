@@ -36,6 +36,9 @@ const (
 	slotRanked   = 2 // by its rank in the queue if few slots are free, otherwise like slotNextFree
 )
 
+// resumedMark is the value of a tombstone whose holder a Resume has replaced on a quorum: see long/copy.lua.
+const resumedMark = "resumed"
+
 // Special results of PTTL.
 const (
 	pttlPersistent = -1
@@ -60,6 +63,7 @@ var constants = map[string]any{
 	"PTTL_MISSING":        pttlMissing,
 
 	"RELEASED_PREFIX": node.ReleasedPrefix,
+	"RESUMED_MARK":    resumedMark,
 	"MILLIS_DIGITS":   13, // of a time in ms. A clock that shows fewer only makes mutex/batch.lua take the general path
 	"RUN_ID_LENGTH":   40, // of run_id in INFO
 

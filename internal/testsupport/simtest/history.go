@@ -39,7 +39,8 @@ type History struct {
 	closeTimedOut []bool                    // by client
 	hasVoted      []bool                    // by master
 	copies        map[placement]bool        // every copy that was sent to a master
-	missedRelease sync.Map                  // set of holders whose release failed on some master
+	skippedCopies int
+	missedRelease sync.Map // set of holders whose release failed on some master
 }
 
 // An acquisition is the observed state of one task. Times count from the start of the run; zero means not yet.
@@ -145,6 +146,13 @@ func (h *History) recordVote(l *link, sent time.Duration, op *node.Op, v node.Vo
 	if op.Ticket != nil {
 		h.recordTicket(l.node, op, v)
 	}
+}
+
+// SkippedCopies returns how many copies were sent to masters that knew their holder to be resumed.
+func (h *History) SkippedCopies() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.skippedCopies
 }
 
 // trackRestarts follows quarantines and copies. The caller holds mu.

@@ -244,3 +244,24 @@ func TestRun_SurvivesOverload(t *testing.T) {
 		t.Error(violations)
 	}
 }
+
+// Likewise for a master that misses a Resume.
+func TestRun_SkipsCopiesOfResumedLocks(t *testing.T) {
+	for _, kind := range []string{"mutex", "group", "semaphore"} {
+		reached := 0
+		for seed := uint64(0); seed < 1000 && reached < 2; seed++ {
+			p := simtest.Generate(kind, seed)
+			if len(p.Clients[len(p.Clients)-1].Callers) > 0 { // the client that dies has only a successor
+				continue
+			}
+			h := simtest.Run(t, p)
+			reached += min(1, h.SkippedCopies())
+			if violations := h.Violations(); len(violations) > 0 {
+				t.Errorf("%s, seed %d: %v", kind, seed, violations)
+			}
+		}
+		if reached < 2 {
+			t.Errorf("%s: %d schedules skip a copy", kind, reached)
+		}
+	}
+}

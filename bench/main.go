@@ -58,6 +58,9 @@ func (p *plan) run(ctx context.Context, out io.Writer) error {
 	if p.kinds {
 		return p.compareKinds(ctx, out)
 	}
+	if p.longPermits {
+		return measureLongPermits(ctx, out)
+	}
 	if p.semaphores {
 		return p.compareSemaphores(ctx, out)
 	}
@@ -101,6 +104,7 @@ type plan struct {
 	kinds    bool
 
 	semaphores   bool
+	longPermits  bool
 	overload     bool
 	overloadPlot string
 }
@@ -117,6 +121,7 @@ func parse(args []string) (*plan, error) {
 	flags.IntVar(&p.waiters, "waiters", 0, "measure only the wait queues, on `N` masters")
 	flags.BoolVar(&p.kinds, "kinds", false, "measure only Do, with each kind of lock and at several stack depths")
 	flags.BoolVar(&p.semaphores, "semaphores", false, "measure only a busy semaphore, beside redis-semaphore; see make bench-semaphore")
+	flags.BoolVar(&p.longPermits, "long-permits", false, "measure only what long permits cost after a rollout")
 	flags.BoolVar(&p.overload, "overload", false, "measure only throughput against offered load")
 	flags.StringVar(&p.overloadPlot, "overload-plot", "", "write an SVG of throughput against offered load to `FILE`")
 	_ = flags.Parse(args) // ends the program if it fails

@@ -70,6 +70,7 @@ spec:
           ports: [{name: redis, containerPort: 6379}]
           # A restarted master answers at once, but it does not vote until its quarantine ends, and a DNS cache can keep
           # clients from reaching it. Rollouts and drains wait for readiness; the delay applies after every restart.
+          # Keep the default WithMaxTTL even for long locks: with a greater one, a rollout at this pace stops all locking.
           readinessProbe:
             initialDelaySeconds: 125 # twice the largest WithMaxTTL of any client (default 60 s), plus 5 s
             periodSeconds: 5
@@ -84,7 +85,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts: [{name: data, mountPath: /data}]
-  # Without a volume, locks that outlast WithMaxTTL are lost in a rollout during which no client connects.
+  # Without a volume, locks that outlast WithMaxTTL are lost in a rollout during which no client makes a call.
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

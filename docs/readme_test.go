@@ -90,7 +90,9 @@ func TestReadme_WorksInEmptyModule(t *testing.T) {
 
 func TestPages_SayThatLeadReturns(t *testing.T) {
 	for page, text := range files(t, ".md") {
-		if strings.Contains(text, "redlock.Lead") && !strings.Contains(collapse(text), "`Lead` returns when") {
+		saysOrLinks := strings.Contains(collapse(text), "`Lead` returns when") ||
+			strings.Contains(text, "[`redlock.Lead`](primitives.md#leader-election)")
+		if strings.Contains(text, "redlock.Lead") && !saysOrLinks {
 			t.Errorf("%s shows Lead, but does not say that it returns when its function does", page)
 		}
 	}

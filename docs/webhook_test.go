@@ -3,6 +3,7 @@ package docs_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,10 +13,10 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-// remoteJobs stands for the database and the remote service.
+// remoteJobs stands for the database.
 type remoteJobs struct {
-	handles           map[int]string
-	saveErr, startErr error
+	handles map[int]string
+	saveErr error
 }
 
 func (j *remoteJobs) SaveHandle(_ context.Context, id int, handle string) error {
@@ -23,11 +24,10 @@ func (j *remoteJobs) SaveHandle(_ context.Context, id int, handle string) error 
 	return j.saveErr
 }
 
-func (j *remoteJobs) Start(context.Context, int) error { return j.startErr }
-
-// startJob and returnPermit are the recipe for a remote job.
-func startJob(ctx context.Context, client *redlock.Client, jobs *remoteJobs, id int) error {
-	lease, err := client.Semaphore("encoders", 3, redlock.WithTTL(time.Hour)).Acquire(ctx)
+// takePermit and returnPermit are the recipe for a remote job.
+func takePermit(ctx context.Context, client *redlock.Client, jobs *remoteJobs, id int) error {
+	label := redlock.WithLockLabel(fmt.Sprint("job ", id))
+	lease, err := client.Semaphore("encoders", 3, redlock.WithTTL(time.Hour), label).Acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -36,14 +36,14 @@ func startJob(ctx context.Context, client *redlock.Client, jobs *remoteJobs, id 
 	if err != nil {
 		return err
 	}
-	if err := jobs.SaveHandle(ctx, id, handle); err != nil { // first, as the webhook may arrive at once
+	if err := jobs.SaveHandle(ctx, id, handle); err != nil {
 		return errors.Join(err, returnPermit(ctx, client, handle))
 	}
-	return jobs.Start(ctx, id) // after an error the job may still run, so it keeps its permit
+	return nil
 }
 
 func returnPermit(ctx context.Context, client *redlock.Client, handle string) error {
-	encoders := client.Semaphore("encoders", 3) // with the short default TTL, in case this process crashes
+	encoders := client.Semaphore("encoders", 3, redlock.WithTTL(10*time.Second)) // short, in case this process crashes
 	lease, err := encoders.Resume(context.WithoutCancel(ctx), handle)
 	if err == nil {
 		err = lease.Release(ctx)
@@ -64,7 +64,7 @@ func eachJobService(t *testing.T, f func(t *testing.T, fake *fakelock.Fake, enco
 
 func TestRecipe_RepeatedWebhookReturnsOnePermit(t *testing.T) {
 	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
-		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), nil)
+		locktest.WantErr(t, takePermit(t.Context(), fake.Client(), jobs, 1), nil)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		results := make(chan error)
 		for range 3 {
@@ -74,7 +74,7 @@ func TestRecipe_RepeatedWebhookReturnsOnePermit(t *testing.T) {
 		synctest.Wait()
 		locktest.WantTry(t, encoders, nil)
 
-		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 2), nil)
+		locktest.WantErr(t, takePermit(t.Context(), fake.Client(), jobs, 2), nil)
 		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[1]), nil)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		stopMasters(fake)
@@ -84,7 +84,7 @@ func TestRecipe_RepeatedWebhookReturnsOnePermit(t *testing.T) {
 
 func TestRecipe_MissingWebhookCostsOneTTL(t *testing.T) {
 	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
-		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), nil)
+		locktest.WantErr(t, takePermit(t.Context(), fake.Client(), jobs, 1), nil)
 		time.Sleep(time.Hour - time.Second)
 		locktest.WantTry(t, encoders, redlock.ErrHeld)
 		time.Sleep(2 * time.Second)
@@ -93,13 +93,17 @@ func TestRecipe_MissingWebhookCostsOneTTL(t *testing.T) {
 	})
 }
 
-func TestRecipe_FailedJobKeepsPermitOnlyIfItMayRun(t *testing.T) {
+func TestRecipe_RetriesTakeOneLabeledPermit(t *testing.T) {
 	eachJobService(t, func(t *testing.T, fake *fakelock.Fake, encoders *redlock.Semaphore, jobs *remoteJobs) {
-		jobs.saveErr = errOverloaded
-		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 1), errOverloaded)
+		for _, jobs.saveErr = range []error{errOverloaded, errOverloaded, errOverloaded, nil} {
+			locktest.WantErr(t, takePermit(t.Context(), fake.Client(), jobs, 5), jobs.saveErr)
+		}
+		synctest.Wait()
+		if s, err := encoders.Inspect(t.Context()); err != nil || len(s.Holders) != 1 || s.Holders[0].Label != "job 5" {
+			t.Errorf("Inspect = %+v, %v", s, err)
+		}
+		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[5][:20]), redlock.ErrInvalid)
+		locktest.WantErr(t, returnPermit(t.Context(), fake.Client(), jobs.handles[5]), nil)
 		locktest.WantTry(t, encoders, nil)
-		jobs.saveErr, jobs.startErr = nil, errOverloaded
-		locktest.WantErr(t, startJob(t.Context(), fake.Client(), jobs, 2), errOverloaded)
-		locktest.WantTry(t, encoders, redlock.ErrHeld)
 	})
 }

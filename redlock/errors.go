@@ -170,7 +170,7 @@ func (e *Error) detail() string {
 }
 
 // quarantineAdvice follows the votes if a quarantine has contributed to an outage.
-const quarantineAdvice = "; the restart guard ends that after about WithMaxTTL, and `redlock doctor --wait 3m` waits for it"
+const quarantineAdvice = "; the restart guard ends that after about WithMaxTTL, and `redlock doctor --wait DURATION` waits for it"
 
 func (v NodeVote) describe() string {
 	switch {

@@ -80,7 +80,9 @@ func ExampleSemaphore_Resume() {
 		panic(err)
 	}
 
-	resumed, err := encoders.Resume(ctx, handle) // in any process
+	// In any process. A short TTL frees the permit soon if that process crashes.
+	encoders = client.Semaphore("encoders", 3, redlock.WithTTL(10*time.Second))
+	resumed, err := encoders.Resume(ctx, handle)
 	if err != nil {
 		panic(err)
 	}

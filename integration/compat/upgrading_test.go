@@ -3,6 +3,7 @@
 package compat_test
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,7 +17,7 @@ import (
 )
 
 // TestUpgrading_ClearsQuarantineOfHours causes such a quarantine with the last release that can, and runs the commands
-// of the procedure in docs/upgrading.md.
+// of the procedure that docs/upgrading.md links to.
 func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 	const release = "55f0acc"
 	if !hasAllReleases() {
@@ -36,10 +37,12 @@ func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 			t.Fatalf("%s\n%v", text, o)
 		}
 	}
-	commands := regexp.MustCompile("```sh (redis-cli .*?) ```.*?`(redlock doctor .*?)`").
-		FindStringSubmatch(upgradeNotes(t))
+	page, err := os.ReadFile(filepath.Join(currentTree, "docs", "operations.md"))
+	must(t, err)
+	commands := regexp.MustCompile("(?s)# Ending a lengthened quarantine.*?(redis-cli .*?)\n.*?`(redlock doctor .*?)`").
+		FindStringSubmatch(string(page))
 	if commands == nil {
-		t.Fatal("docs/upgrading.md has no such procedure")
+		t.Fatal("docs/operations.md has no such procedure")
 	}
 
 	run(old, "redlock run --min-hold 5h job -- true")
@@ -56,6 +59,6 @@ func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 	}
 	run(current, commands[2])
 	run(current, "call mutex other do")
-	_, err := locktest.OpenURLs(t, urls).Mutex("job").TryAcquire(t.Context())
+	_, err = locktest.OpenURLs(t, urls).Mutex("job").TryAcquire(t.Context())
 	locktest.WantErr(t, err, redlock.ErrHeld)
 }

@@ -134,3 +134,35 @@ func TestLengthenedQuarantine_EndsSafely(t *testing.T) {
 		t.Errorf("the master grants locks, but a lease that it has lost is valid for %v", left)
 	}
 }
+
+// A client has used its long TTL, so every master would pass the quarantine on to the next that restarts.
+func TestLengthenedQuarantine_EndsOnSeveralMasters(t *testing.T) {
+	t.Parallel()
+	for _, masters := range []int{2, 3, 5} {
+		t.Run(fmt.Sprint(masters), func(t *testing.T) {
+			t.Parallel()
+			procedure, servers := section(t, "Ending a lengthened quarantine"), startMasters(t, masters)
+			d := deployment{urls: redistest.URLs(servers), env: []string{"REDLOCK_RESTART_GUARD=on"}}
+			must(t, d.await(t, procedure).Close())
+			reporting := d.open(t, redlock.WithMaxTTL(time.Hour))
+			must(t, acquire(t, reporting.Mutex("report")).Release(t.Context()))
+			servers[0].Kill()
+			servers[0].Restart()
+			redistest.Eventually(t, "doctor points to the procedure", func() bool {
+				_, _ = reporting.Health(t.Context())
+				_, out := d.try(t, "redlock doctor")
+				return strings.Contains(string(out), "operations.md#ending-a-lengthened-quarantine")
+			})
+
+			must(t, reporting.Close())
+			command := procedure.find(t, `(?s)on \*\*every\*\* master.*(redis-cli .*?)\n`)[0]
+			for _, url := range d.urls {
+				d.run(t, strings.Replace(command, "redis-cli", "redis-cli -u "+url, 1))
+			}
+			acquire(t, d.await(t, procedure).Mutex("report"))
+			servers[1].Kill()
+			servers[1].Restart()
+			wantHeld(t, d.await(t, procedure).Mutex("report"))
+		})
+	}
+}

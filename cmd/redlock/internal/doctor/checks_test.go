@@ -87,8 +87,9 @@ func TestCheckQuarantines(t *testing.T) {
 		"not yet found":   {1, "", time.Minute, []string{"ends within 1m0s, counted from"}, []string{procedure}},
 		"lengthened": {1, "a old 1 3600000", 30 * time.Second,
 			[]string{"lengthened it to 1h0m0s with a greater WithMaxTTL than the 1m0s", procedure}, []string{"Nothing needs repair"}},
-		"three masters":    {3, "a told 1 110000", 100 * time.Second, []string{"Restart no master until"}, []string{"docs/", "too few"}},
-		"an old long lock": {3, "a told 1 3600000", time.Hour, []string{"#clearing-a-quarantine-of-hours"}, []string{procedure}},
+		"three masters":                   {3, "a told 1 110000", 100 * time.Second, []string{"Restart no master until"}, []string{"docs/", "too few"}},
+		"lengthened by the other masters": {3, "a told 1 3600000", time.Hour, []string{procedure}, []string{"Nothing needs repair"}},
+		"an hour, not yet found":          {3, "", time.Hour, []string{"--wait DURATION"}, nil},
 	} {
 		s := healthySurvey(tt.masters)
 		s.Nodes[0].Silent, s.Servers[0].Stored = tt.left, tt.stored
@@ -102,6 +103,18 @@ func TestCheckQuarantines(t *testing.T) {
 		for _, text := range tt.unwanted {
 			if strings.Contains(report, text) {
 				t.Errorf("%s: the report has %q:\n%s", name, text, report)
+			}
+		}
+	}
+}
+
+func TestAdvice_RaisesMaxTTLOnlyWithFewMasters(t *testing.T) {
+	for masters := 1; masters <= 5; masters++ {
+		for guarded, advice := range map[bool]string{true: "raise REDLOCK_MAX_TTL", false: "REDLOCK_MAX_TTL to your longest TTL"} {
+			s := healthySurvey(masters)
+			s.config.TTL, s.WantsGuard = time.Hour, guarded
+			if report := reportOf(diagnose(s)); strings.Contains(report, advice) != (masters < 3) {
+				t.Errorf("%d masters, guarded %v:\n%s", masters, guarded, report)
 			}
 		}
 	}

@@ -55,10 +55,14 @@ func noteGuard(s *survey) []finding {
 				"If they have all stopped using it, set REDLOCK_RESTART_GUARD=off.",
 		}}
 	default:
+		advice := "Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to quarantine it for that long instead."
+		if s.copiesLongLocks() {
+			advice = "Set REDLOCK_RESTART_GUARD=on, to quarantine it instead."
+		}
 		return []finding{{
 			problem:     "the restart guard is off",
 			consequence: "A master that is restarted, flushed or replaced by a replica can grant a held lock again.",
-			advice:      "Set REDLOCK_RESTART_GUARD=on and REDLOCK_MAX_TTL to your longest TTL, to quarantine it for that long instead.",
+			advice:      advice,
 		}}
 	}
 }

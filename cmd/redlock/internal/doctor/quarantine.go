@@ -10,6 +10,8 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
+const lengthenedAdvice = "To end it safely, see docs/operations.md#ending-a-lengthened-quarantine."
+
 // checkQuarantines says when each quarantine ends, and why if that is later than these settings imply.
 func checkQuarantines(s *survey) (all []finding) {
 	for i, h := range s.Nodes {
@@ -24,7 +26,7 @@ func checkQuarantines(s *survey) (all []finding) {
 			advice:      "Nothing needs repair. Do not restart it: that would start the quarantine over.",
 		}
 		if len(s.Nodes) > 1 {
-			f.advice = "Nothing needs repair. Restart no master until redlock doctor --wait 3m succeeds."
+			f.advice = "Nothing needs repair. Restart no master until redlock doctor --wait DURATION succeeds."
 		}
 		_, length := stored.Quarantine()
 		switch {
@@ -36,9 +38,9 @@ func checkQuarantines(s *survey) (all []finding) {
 		case stored.Unresolved() && length > s.config.MaxTTL+s.config.LagAllowance():
 			f.consequence = fmt.Sprintf("%s has lengthened it to %v with a greater WithMaxTTL than the %v of these settings.",
 				s.clientWithGreaterMaxTTL(), length, s.config.MaxTTL)
-			f.advice = "To end it safely, see docs/operations.md#ending-a-lengthened-quarantine."
+			f.advice = lengthenedAdvice
 		case h.Silent > s.config.LongestQuarantine():
-			f.advice = "It exceeds twice --max-ttl: see docs/upgrading.md#clearing-a-quarantine-of-hours."
+			f.advice = "It exceeds twice --max-ttl. " + lengthenedAdvice
 		}
 		all = append(all, f)
 	}

@@ -45,6 +45,9 @@ func checkTTL(s *survey) []finding {
 		consequence: "A quarantine can end before a lock with that TTL does, so a restart can give it two holders.",
 		advice:      fmt.Sprintf("Set REDLOCK_TTL=%v, or raise REDLOCK_MAX_TTL to %v for all clients.", s.config.MaxTTL, ttl),
 	}
+	if s.copiesLongLocks() {
+		f.advice = "Keep REDLOCK_MAX_TTL, as raising it lengthens quarantines: see docs/operations.md#choosing-withmaxttl."
+	}
 	switch {
 	case len(s.Nodes) > 1:
 		f.severity = note
@@ -54,6 +57,9 @@ func checkTTL(s *survey) []finding {
 	}
 	return []finding{f}
 }
+
+// copiesLongLocks reports whether a quorum remains during a restart, so that WithMaxTTL need not cover every TTL.
+func (s *survey) copiesLongLocks() bool { return len(s.Nodes) >= 3 }
 
 func checkSlots(s *survey) []finding {
 	i := slices.IndexFunc(s.Nodes, func(h redlock.NodeHealth) bool { return h.Slotted })

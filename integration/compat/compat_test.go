@@ -55,6 +55,9 @@ func (d deployment) test(t *testing.T) {
 		t.Run("handoff/"+name, func(t *testing.T) { d.testHandoff(t, c) })
 		t.Run("contention/"+name, func(t *testing.T) { d.testContention(t, c) })
 	}
+	for _, kind := range []string{"semaphore", "larger-semaphore"} {
+		t.Run("starvation/"+kind, func(t *testing.T) { d.testNoStarvation(t, kind) })
+	}
 	t.Run("minhold", d.testMinHold)
 }
 
@@ -103,6 +106,29 @@ func (d deployment) testContention(t *testing.T, c conflict) {
 				}
 			})
 		}
+	}
+	wg.Wait()
+}
+
+// testNoStarvation keeps a semaphore busy until every process has had its leases. Most are of the second version.
+func (d deployment) testNoStarvation(t *testing.T, secondKind string) {
+	const leases = 10
+	processes := []*process{start(t, d.first, "semaphore", d.urls)}
+	for range 6 {
+		processes = append(processes, start(t, d.second, secondKind, d.urls))
+	}
+	var wg sync.WaitGroup
+	var served atomic.Int64
+	for _, p := range processes {
+		wg.Go(func() {
+			for i := 1; served.Load() < int64(len(processes)) && !t.Failed(); i++ {
+				p.call("acquire") // a worker that starves times out
+				p.call("release")
+				if i == leases {
+					served.Add(1)
+				}
+			}
+		})
 	}
 	wg.Wait()
 }

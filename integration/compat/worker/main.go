@@ -167,6 +167,8 @@ func (w *worker) lock(kind, name string) (redlock.Locker, inspector) {
 		return group, group
 	case "semaphore":
 		return semaphore, semaphore
+	case "larger-semaphore":
+		return w.client.Semaphore(name, 4), semaphore
 	case "reader":
 		return w.client.RWMutex(name).Reader(), rw
 	case "writer":

@@ -38,7 +38,11 @@ func TestQueue_LosesNoWakeup(t *testing.T) {
 					c.master, c.base = n.Master, *acquire(t, id, time.Minute)
 					c.base.Primitive, c.base.Permits = tc.primitives[i%len(tc.primitives)], tc.permits
 					c.base.Keys[0] = c.base.Keys[0].For(c.base.Primitive)
-					t.Cleanup(n.Listen(id, func(string) { c.asleep.Store(false) }, func(error) {}))
+					t.Cleanup(n.Listen(id, func(message string) {
+						if message == id { // an offer wakes nobody
+							c.asleep.Store(false)
+						}
+					}, func(error) {}))
 				}
 				synctest.Wait()
 

@@ -21,6 +21,9 @@ type Link struct {
 	Subscriptions atomic.Int64 // calls of Listen
 	Messages      atomic.Int64 // Pub/Sub messages received
 
+	// Intercept, if set before the first subscription, gets each message and decides what is delivered.
+	Intercept func(message string, deliver func(string))
+
 	mu        sync.Mutex
 	log       []SentOp
 	injector  Injector
@@ -59,7 +62,11 @@ func (l *Link) Listen(channel string, onMessage func(message string), state func
 	l.Subscriptions.Add(1)
 	return l.Node.Listen(channel, func(message string) {
 		l.Messages.Add(1)
-		onMessage(message)
+		if l.Intercept != nil {
+			l.Intercept(message, onMessage)
+		} else {
+			onMessage(message)
+		}
 	}, state)
 }
 

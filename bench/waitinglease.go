@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
+)
+
+// In the steady state of waitingLeases, a semaphore has this many callers at each stage.
+const (
+	holdingCallers = 5
+	wokenCallers   = 10 // they have yet to take their permits
+	queuedCallers  = 5
+)
+
+// waitingLeases is a workload of n leases that wait for a busy semaphore. It sends their scripts itself, on a simulated
+// clock, because the polls and heartbeats of a client depend on the machine's speed.
+func waitingLeases(ctx context.Context, addrs []string, n int) (err error) {
+	keys, err := node.NewKeys("lock", "busy")
+	if err != nil {
+		return err
+	}
+	s := &scriptedSemaphore{
+		master:  redis.NewClient(&redis.Options{Addr: addrs[0], ReadTimeout: time.Minute}),
+		keys:    []node.Keys{keys.For(node.Semaphore)},
+		digests: map[*script.Script]string{},
+		now:     time.Now(),
+	}
+	listener := s.master.Subscribe(ctx, scriptedChannel) // a wake-up that nobody receives costs more
+	defer func() { err = errors.Join(err, listener.Close(), s.master.Close()) }()
+	_, err = listener.Receive(ctx)
+	const waiting = wokenCallers + queuedCallers
+	for i := 0; i < n && err == nil; i++ {
+		s.now = s.now.Add(2 * time.Millisecond)
+		if i >= waiting+holdingCallers {
+			err = errors.Join(
+				s.run(ctx, node.Acquire, i, &node.Ticket{New: true}, node.Refused),
+				s.run(ctx, node.Release, i-waiting-holdingCallers, nil, node.Granted))
+		}
+		err = errors.Join(err, s.run(ctx, node.Enqueue, i, settledTicket(i), node.Granted))
+		if i >= waiting {
+			err = errors.Join(err, s.run(ctx, node.Acquire, i-waiting, settledTicket(i-waiting), node.Granted))
+		}
+	}
+	return err
+}
+
+func settledTicket(caller int) *node.Ticket {
+	return &node.Ticket{Number: int64(1 + caller), Settled: true}
+}
+
+const scriptedChannel = "lock:redlock:calls:bench"
+
+// A scriptedSemaphore runs the scripts of one semaphore on a master.
+type scriptedSemaphore struct {
+	master  *redis.Client
+	keys    []node.Keys
+	digests map[*script.Script]string
+	now     time.Time
+}
+
+// run runs one step of a caller, and checks its verdict.
+func (s *scriptedSemaphore) run(ctx context.Context, kind node.Kind, caller int, ticket *node.Ticket, want node.Verdict) error {
+	const permits = holdingCallers + wokenCallers
+	op := &node.Op{
+		Kind: kind, Primitive: node.Semaphore, Keys: s.keys, Permits: permits, Slot: caller % permits, Ticket: ticket,
+		Holder: fmt.Sprintf("%036d web-3 (pid 4711)", caller), TTL: time.Hour, CounterTTL: time.Hour, Floor: s.now.UnixMicro(),
+	}
+	if ticket != nil {
+		ticket.Waiter, ticket.Channel = op.Holder, scriptedChannel
+	}
+	digest, err := s.load(ctx, script.Of(op))
+	if err != nil {
+		return err
+	}
+	words := new(script.Command).Set(false, op).Words()
+	words[1] = digest
+	reply, err := s.master.Do(ctx, append(words, s.now.Nanosecond()/1000, s.now.Unix())...).Result()
+	if err == nil && script.Decode(op, reply).Verdict != want {
+		return fmt.Errorf("the %v of caller %d got %v, want %v", kind, caller, reply, want)
+	}
+	return err
+}
+
+// load returns the digest of a variant of original that takes the time from its last two arguments.
+func (s *scriptedSemaphore) load(ctx context.Context, original *script.Script) (_ string, err error) {
+	if s.digests[original] == "" {
+		const readClock = "redis.call('TIME')"
+		text := "local simulatedTime = {table.remove(ARGV), table.remove(ARGV)}\n" +
+			strings.ReplaceAll(original.Text, readClock, readClock+" and simulatedTime")
+		s.digests[original], err = s.master.ScriptLoad(ctx, text).Result()
+	}
+	return s.digests[original], err
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -312,28 +311,17 @@ func TestLatency_SplitVoteAfterStallIsRetriedSoon(t *testing.T) {
 	}
 }
 
-// Each client has one master nearby. A retry that took the distance for a stall would overtake the rivals' rollbacks.
-func TestLatency_DistantSplitVoteIsRetriedOnce(t *testing.T) {
-	const distance = 600 * ms
+// A retry that took the distance for a stall would overtake the rivals' rollbacks.
+func TestLatency_SplitVoteOfDistantMastersDelaysRetry(t *testing.T) {
+	const roundTrip = 600 * ms
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		var callers sync.WaitGroup
-		var winners atomic.Int32
-		for near := range cl.Nodes {
-			c := cl.SlowClient()
-			c.Inject(locktest.Latency(distance))
-			c.Links[near].Inject(nil)
-			callers.Go(func() {
-				time.Sleep(time.Duration(near) * ms)
-				ctx, cancel := context.WithTimeout(t.Context(), 5*distance)
-				defer cancel()
-				if _, err := c.Mutex("a").TryAcquire(ctx); err == nil && len(c.Sent(node.Acquire)) == 2 {
-					winners.Add(1)
-				}
-			})
-		}
-		callers.Wait()
-		if winners.Load() != 1 {
-			t.Errorf("%d callers have won their second attempt", winners.Load())
+		c := cl.SlowClient()
+		c.Inject(locktest.Latency(roundTrip))
+		locktest.SetLock(t, cl.Nodes[0], "a", "000", 3*roundTrip)
+		locktest.SetLock(t, cl.Nodes[1], "a", "001", 3*roundTrip)
+		locktest.WantTry(t, c.Mutex("a"), nil)
+		if sent := c.Sent(node.Acquire); sent[1].At.Sub(sent[0].At) < 3*roundTrip {
+			t.Errorf("the second attempt follows after %v", sent[1].At.Sub(sent[0].At))
 		}
 	})
 }

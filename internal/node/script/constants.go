@@ -84,7 +84,7 @@ var constants = map[string]any{
 	// These make the cost of a script independent of the length of the wait queue.
 	"MAX_WOKEN":   8,  // waiters that are notified of a free mutex
 	"MAX_SKIPPED": 16, // tickets that are skipped in search of them
-	"MAX_VISITS":  8,  // tickets that a semaphore examines
+	"MAX_VISITS":  8,  // tickets that a semaphore visits at most
 }
 
 // inliner replaces NAME and tostring(NAME) with literals. Unlike Lua locals, literals cost nothing on each run.

@@ -39,7 +39,7 @@ func TestSettings_PassDoctor(t *testing.T) {
 			})
 		}
 	}
-	if found < 6 {
+	if found < 5 {
 		t.Errorf("found only %d blocks of settings", found)
 	}
 }

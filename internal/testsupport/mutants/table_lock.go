@@ -178,7 +178,7 @@ var lockMutants = []mutant{
 		test(redlock, "TestResume_RemovesCopiesOfLongLock")},
 	{"resumed mark: copies ignore it", lua + "long/copy.lua",
 		"not wasResumed and ", "",
-		schedulesOf("semaphore", 500)},
+		test("internal/testsupport/simtest", "TestRun_SkipsCopiesOfResumedLocks")},
 	{"resumed mark: the winner leaves none", quorum + "rollback.go",
 		"setters > 1, c.resumed", "setters > 1, false",
 		test(redlock, "TestLongLock_ResumedHolderIsNotCopied")},

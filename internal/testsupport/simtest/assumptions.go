@@ -132,27 +132,12 @@ func (p *Plan) disturbsDeployment(at time.Duration) bool {
 func (h *History) recordCopies(master int, page *node.Page) {
 	for _, e := range page.Entries {
 		_, holder, _ := strings.Cut(e.Hold, " ")
-		if h.hasResumedMark(master, holder, e.Key) {
-			h.skippedCopies++
+		if mark := h.resumedMark(master, holder); mark != nil && mark.Keys[0].Copies == e.Key {
+			h.checkNotCopied(master, mark)
 		} else {
 			h.copies[placement{master, holder}] = true
 		}
 	}
-}
-
-// hasResumedMark reports whether the master knows that a Resume has replaced the holder of the name with this key for
-// copies. The caller holds mu.
-func (h *History) hasResumedMark(master int, holder, copies string) bool {
-	for _, e := range slices.Backward(h.events) {
-		switch {
-		case e.op == nil || e.node != master:
-		case e.op.Replaces == holder && e.vote.Verdict == node.Granted: // a late message overwrites the mark
-			return false
-		case e.op.Holder == holder && e.op.Resumed:
-			return e.op.Keys[0].Copies == copies && !h.wipedSince(master, e.at) && h.now() < e.at+e.op.TombstoneTTL*99/100
-		}
-	}
-	return false
 }
 
 // placement is a holder on a master.

@@ -72,8 +72,13 @@ func TestReleases_HonorMarkedTombstone(t *testing.T) {
 			released, servers := buildWorker(t, dir), redistest.Start(t, 5)
 			marked, unmarked := openNode(t, servers[0]), openNode(t, servers[1])
 			for kind, primitive := range map[string]node.Primitive{"mutex": node.Mutex, "semaphore": node.Semaphore} {
-				op := node.Op{Kind: node.Inspect, Primitive: primitive, Keys: []node.Keys{locktest.Keys(t, t.Name()).For(primitive)}}
-				holdsOn := func(n node.Node) []node.Hold { return nodetest.Ask(n, new(op)).View.Holds }
+				keys := []node.Keys{locktest.Keys(t, t.Name()).For(primitive)}
+				op := node.Op{Kind: node.Inspect, Primitive: primitive, Keys: keys, Permits: 2}
+				holdsOn := func(n node.Node) []node.Hold {
+					v := nodetest.Ask(n, new(op))
+					must(t, v.Err)
+					return v.View.Holds
+				}
 				holder := start(t, released, kind, redistest.URLs(servers))
 				holder.call("acquire")
 				repair := func(n node.Node) {

@@ -144,6 +144,16 @@ func TestSemaphore_ExpiredTicketReservesNoPermit(t *testing.T) {
 	}
 }
 
+func TestSemaphore_ExpiredTicketDelaysNoNewWaiter(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		for _, ticket := range []int64{2, 1} {
+			runAsWaiter(cl, node.Enqueue, ticket, 2)
+			time.Sleep(node.TicketTTL * 2 / 3)
+		}
+		locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, cl.Client().Semaphore("a", 2)) })
+	})
+}
+
 func TestSemaphore_AcquireRestoresExpiredTicket(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		for _, ticket := range []int64{1, 2} {

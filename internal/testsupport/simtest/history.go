@@ -39,8 +39,8 @@ type History struct {
 	closeTimedOut []bool                    // by client
 	hasVoted      []bool                    // by master
 	copies        map[placement]bool        // every copy that was sent to a master
-	skippedCopies int
-	missedRelease sync.Map // set of holders whose release failed on some master
+	skippedCopies int                       // see SkippedCopies
+	missedRelease sync.Map                  // set of holders whose release failed on some master
 }
 
 // An acquisition is the observed state of one task. Times count from the start of the run; zero means not yet.

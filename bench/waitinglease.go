@@ -31,14 +31,16 @@ func waitingLeases(ctx context.Context, addrs []string, n int) (err error) {
 		master:  redis.NewClient(&redis.Options{Addr: addrs[0], ReadTimeout: time.Minute}),
 		keys:    []node.Keys{keys.For(node.Semaphore)},
 		digests: map[*script.Script]string{},
-		now:     time.Now(),
 	}
 	listener := s.master.Subscribe(ctx, scriptedChannel) // a wake-up that nobody receives costs more
 	defer func() { err = errors.Join(err, listener.Close(), s.master.Close()) }()
 	_, err = listener.Receive(ctx)
 	const waiting = wokenCallers + queuedCallers
+	start := time.Now()
+	arrival := func(caller int) time.Time { return start.Add(time.Duration(caller) * 2 * time.Millisecond) }
+	settledTicket := func(caller int) *node.Ticket { return &node.Ticket{Number: arrival(caller).UnixMicro(), Settled: true} }
 	for i := 0; i < n && err == nil; i++ {
-		s.now = s.now.Add(2 * time.Millisecond)
+		s.now = arrival(i)
 		if i >= waiting+holdingCallers {
 			err = errors.Join(
 				s.run(ctx, node.Acquire, i, &node.Ticket{New: true}, node.Refused),
@@ -50,10 +52,6 @@ func waitingLeases(ctx context.Context, addrs []string, n int) (err error) {
 		}
 	}
 	return err
-}
-
-func settledTicket(caller int) *node.Ticket {
-	return &node.Ticket{Number: int64(1 + caller), Settled: true}
 }
 
 const scriptedChannel = "lock:redlock:calls:bench"

@@ -144,12 +144,14 @@ func TestSemaphore_ExpiredTicketReservesNoPermit(t *testing.T) {
 	}
 }
 
+// The same, with ticket numbers from a master whose clock is as far ahead as it may be.
 func TestSemaphore_ExpiredTicketDelaysNoNewWaiter(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		for _, ticket := range []int64{2, 1} {
-			runAsWaiter(cl, node.Enqueue, ticket, 2)
-			time.Sleep(node.TicketTTL * 2 / 3)
-		}
+		first := time.Now().Add(time.Second).UnixMicro()
+		runAsWaiter(cl, node.Enqueue, first+1, 2)
+		time.Sleep(node.TicketTTL - 10*ms)
+		runAsWaiter(cl, node.Enqueue, first, 2)
+		time.Sleep(20 * ms)
 		locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, cl.Client().Semaphore("a", 2)) })
 	})
 }

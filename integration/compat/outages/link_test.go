@@ -80,11 +80,12 @@ func (l *link) set(f fault) {
 	if l.fault = f; !f.refuses {
 		return
 	}
-	for _, c := range l.conns {
-		_ = c.Close()
-	}
+	// The listener is closed first, because a client redials as soon as it loses its connection.
 	if l.listener != nil {
 		_ = l.listener.Close()
+	}
+	for _, c := range l.conns {
+		_ = c.Close()
 	}
 }
 

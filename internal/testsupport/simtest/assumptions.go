@@ -36,6 +36,22 @@ func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartStat
 	}
 }
 
+// markExpiredByStep marks the leases that a master has granted between an undetected loss and the step of its clock:
+// assumption 2. After a detected loss, the quarantine outlasts the step. The caller holds mu.
+func (h *History) markExpiredByStep(f Fault) {
+	if !slices.ContainsFunc(h.acquisitions, func(a *acquisition) bool { return a.erased && a.called <= f.At }) {
+		return
+	}
+	for _, e := range h.events {
+		if e.op == nil || e.op.Kind != node.Acquire || e.node != f.Node || e.at < f.At || e.vote.Verdict != node.Granted {
+			continue
+		}
+		if a := h.byHolder[e.op.Holder]; a != nil {
+			a.unprotected = true
+		}
+	}
+}
+
 // overestimates reports whether the master's clock has jumped, and the client's is ahead of another client's.
 func (h *History) overestimates(l *link) bool {
 	p := h.plan

@@ -191,6 +191,7 @@ func (h *History) recordStep(f Fault) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.steps = append(h.steps, f)
+	h.markExpiredByStep(f)
 }
 
 // recordCall starts tracking a task.

@@ -1,6 +1,7 @@
 package redisnode_test
 
 import (
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -181,5 +182,30 @@ func TestQuarantine_EarlyFlushIsNotBackdated(t *testing.T) {
 	op := &node.Op{Kind: node.Check, Guard: node.NewRestartGuard("x", time.Minute, 0), Floor: now.UnixMicro()}
 	if since, _ := nodetest.Ask(open(t, s), op).Restart.Record.Quarantine(); since.Before(flushed) {
 		t.Errorf("the quarantine counts from %v before the flush", flushed.Sub(since))
+	}
+}
+
+// The scripts of formats 2 and 3 restore a permit, reader or writer whose tombstone is not empty.
+func TestRelease_TombstoneIsEmptyUnlessResumed(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	n := open(t, s)
+	name, _ := node.NewKeys("lock", "a") // the name is valid
+	for _, primitive := range []node.Primitive{node.Mutex, node.Semaphore, node.Reader, node.Writer} {
+		for _, tt := range []struct {
+			holder          string
+			forced, resumed bool
+			want            string
+		}{{"in doubt", false, false, ""}, {"forced", true, false, ""}, {"replaced", true, true, "resumed"}} {
+			keys, holder := name.For(primitive), fmt.Sprint(tt.holder, " ", primitive)
+			nodetest.Ask(n, &node.Op{
+				Kind: node.Release, Primitive: primitive, Keys: []node.Keys{keys}, Holder: holder,
+				TombstoneTTL: time.Hour, ForceTombstone: tt.forced, Resumed: tt.resumed,
+			})
+			got, err := s.DB.Get(t.Context(), string(keys.AppendTombstone(nil, holder))).Result()
+			if err != nil || got != tt.want {
+				t.Errorf("%s: the tombstone is %q, %v; want %q", holder, got, err, tt.want)
+			}
+		}
 	}
 }

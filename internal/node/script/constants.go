@@ -37,6 +37,7 @@ const (
 )
 
 // resumedMark is the value of a tombstone whose holder a Resume has replaced on a quorum: see long/copy.lua.
+// All other tombstones are empty, as some earlier releases ignore any other value.
 const resumedMark = "resumed"
 
 // Special results of PTTL.

@@ -382,8 +382,9 @@ func TestExtend_RepairsRestartedNodes(t *testing.T) {
 	servers := redistest.Start(t, 3)
 	c := locktest.Open(t, servers)
 	locktest.WarmUp(t, c, servers)
-	l := locktest.AcquireOnAll(t, c.Mutex("x", redlock.WithTTL(time.Minute),
-		redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)), servers)
+	m := c.Mutex("x", redlock.WithTTL(time.Minute), redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true))
+	l := locktest.AcquireOnAll(t, m, servers)
+	inspect(t, m) // waits for all replies: if that of the acquire were lost, the release would leave a tombstone
 	for _, s := range servers {
 		s.Kill()
 		s.Restart()

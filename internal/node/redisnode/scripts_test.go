@@ -185,7 +185,7 @@ func TestQuarantine_EarlyFlushIsNotBackdated(t *testing.T) {
 	}
 }
 
-// The scripts of formats 2 and 3 restore a permit, reader or writer whose tombstone is not empty.
+// The scripts of 55f0acc and e186da0 restore a permit, reader or writer whose tombstone is not empty.
 func TestRelease_TombstoneIsEmptyUnlessResumed(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, 1)[0]

@@ -239,3 +239,16 @@ func (h *History) missedForceRelease(a *acquisition, master int) bool {
 	return a.forced && !arrived && a.lease.Validity() > 0 && (h.plan.Loss > 0 ||
 		slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.affects(max(f.At, a.granted), a.client, master) }))
 }
+
+// missedMinHold reports whether the TTL has ended, and a failed release has left the minimum hold on a minority of the
+// masters: the limit that WithMinHold states. The caller holds mu.
+func (h *History) missedMinHold(a *acquisition) bool {
+	holder, stored := a.lease.Holder(), map[int]bool{}
+	for _, e := range h.events {
+		if e.op != nil && e.op.Kind == node.Release && e.op.Holder == holder && e.vote.Verdict == node.Granted {
+			stored[e.node] = true
+		}
+	}
+	_, missed := h.missedRelease.Load(holder)
+	return missed && len(stored) < h.plan.quorumOf(a.client) && h.now() > a.expires
+}

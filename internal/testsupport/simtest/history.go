@@ -60,6 +60,7 @@ type acquisition struct {
 	token          fencing.Token
 	granted        time.Duration
 	ended          time.Duration // when the lease was given up or lost
+	expires        time.Duration // when it would otherwise have expired
 	free           time.Duration // when the lock became free for others
 	downgraded     bool          // from writer to reader
 	minHoldApplies bool          // the lock must stay taken until minHold has elapsed
@@ -255,7 +256,7 @@ func (h *History) recordEnd(a *acquisition) {
 		if a.lease.Validity() > 0 {
 			h.checkMajority(a)
 		}
-		a.ended = h.now()
+		a.ended, a.expires = h.now(), h.now()+a.lease.Validity()
 	}
 }
 

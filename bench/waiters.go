@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
+	"log"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/redquorum/locks/redlock"
 )
@@ -29,39 +32,30 @@ var primitives = []struct {
 }
 
 // drainQueues prints the throughput of every primitive on n masters when many callers ask for one lock at once.
-// Below the table, it prints the first error of each cell in which a call failed.
 func drainQueues(ctx context.Context, out io.Writer, n int) error {
-	var notes []string
 	fmt.Fprintf(out, "Waiters: leases/s (failed calls) until all callers of one lock are served, N=%d\n\n", n)
 	fmt.Fprintf(out, "%-16s%8s%14d%14d%14d\n", "", "clients", 100, 1000, 10_000)
 	for _, p := range primitives {
 		for _, clients := range []int{1, 20} {
 			fmt.Fprintf(out, "%-16s%8d", p.name, clients)
 			for _, waiters := range []int{100, 1000, 10_000} {
-				failures, took, err := drainQueue(ctx, p.lock, n, clients, waiters)
+				served, took, err := drainQueue(ctx, p.lock, n, clients, waiters)
 				if err != nil {
 					return err
 				}
-				served := waiters - len(failures)
-				fmt.Fprintf(out, "%14s", fmt.Sprintf("%.0f (%d)", float64(served)/took.Seconds(), len(failures)))
-				if len(failures) > 0 {
-					notes = append(notes, fmt.Sprintf("%s, clients=%d, callers=%d: %v", p.name, clients, waiters, failures[0]))
-				}
+				fmt.Fprintf(out, "%14s", fmt.Sprintf("%.0f (%d)", float64(served)/took.Seconds(), waiters-served))
 			}
 			fmt.Fprintln(out)
 		}
-	}
-	for _, note := range notes {
-		fmt.Fprintln(out, note)
 	}
 	fmt.Fprintln(out)
 	return nil
 }
 
-func drainQueue(ctx context.Context, lock lockFactory, n, clients, waiters int) (failures []error, took time.Duration, err error) {
+func drainQueue(ctx context.Context, lock lockFactory, n, clients, waiters int) (served int, took time.Duration, err error) {
 	m, err := startMasters(ctx, n)
 	if err != nil {
-		return nil, 0, err
+		return 0, 0, err
 	}
 	var peers []redlockPeer
 	defer func() {
@@ -73,29 +67,30 @@ func drainQueue(ctx context.Context, lock lockFactory, n, clients, waiters int) 
 	for range clients {
 		p, err := newRedlockPeer(m.addrs())
 		if err != nil {
-			return nil, 0, err
+			return 0, 0, err
 		}
 		peers = append(peers, p)
 		if err := lockOnce(ctx, p, "connect"); err != nil {
-			return nil, 0, err
+			return 0, 0, err
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var callers sync.WaitGroup
+	var done atomic.Int64
+	var callers errgroup.Group
 	start := time.Now()
 	for i := range waiters {
-		callers.Go(func() {
+		callers.Go(func() error {
 			err := redlock.Do(ctx, lock(peers[i%clients].client), func(context.Context) error { return nil })
-			if err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				failures = append(failures, err)
+			if err == nil {
+				done.Add(1)
 			}
+			return err
 		})
 	}
-	callers.Wait()
-	return failures, time.Since(start), nil
+	if err := callers.Wait(); err != nil { // failed calls are part of the result
+		log.Printf("first failed call: %v", err)
+	}
+	return int(done.Load()), time.Since(start), nil
 }

@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -153,6 +154,22 @@ func TestSemaphore_ExpiredTicketDelaysNoNewWaiter(t *testing.T) {
 		runAsWaiter(cl, node.Enqueue, first, 2)
 		time.Sleep(20 * ms)
 		locktest.WantElapsed(t, 0, func() { locktest.Acquire(t, cl.Client().Semaphore("a", 2)) })
+	})
+}
+
+// The ticket expires while the waiter sleeps, so only its next heartbeat can notice.
+func TestSemaphore_HeartbeatIgnoresExpiredTicket(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		first := time.Now().UnixMicro()
+		runAsWaiter(cl, node.Enqueue, first+1, 2)
+		time.Sleep(node.TicketTTL - 500*ms)
+		runAsWaiter(cl, node.Enqueue, first, 2)
+		s := cl.Client().Semaphore("a", 2, redlock.WithRetry(redlock.RetryPolicy{Delay: time.Minute}))
+		ctx, cancel := context.WithTimeout(t.Context(), node.TicketTTL/2) // between the first two heartbeats
+		defer cancel()
+		if _, err := s.Acquire(ctx); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -65,6 +65,12 @@ func TestChangingMasters_KeepsMutualExclusion(t *testing.T) {
 				after := deploy(list)
 				wantHeld(t, after.Mutex(oldName))
 				acquire(t, after.Mutex(newName))
+				// Acquire returns at a quorum. A try that overtakes its last request could leave a split vote.
+				for _, letter := range list {
+					redistest.Eventually(t, "master "+string(letter)+" has the lock", func() bool {
+						return len(servers[letter-'A'].Keys("*"+newName+"*")) > 0
+					})
+				}
 				if len(list) == 1 { // for the old processes, a lock on one of two masters is a split vote
 					wantRefused(t, before.Mutex(newName), redlock.ErrUndecided)
 				} else {

@@ -73,17 +73,12 @@ func TestACL_SufficesForCluster(t *testing.T) {
 // startWithFiles starts a server with a configuration file, and optionally an ACL file.
 func startWithFiles(t *testing.T, aclFile bool) *redistest.Server {
 	t.Helper()
-	config, users := filepath.Join(t.TempDir(), "redis.conf"), filepath.Join(t.TempDir(), "users.acl")
-	must(t, os.WriteFile(config, nil, 0o600))
-	var args []string
-	if aclFile {
-		must(t, os.WriteFile(users, nil, 0o600))
-		args = []string{"--aclfile", users}
+	if !aclFile {
+		return redistest.StartConfigured(t, "")
 	}
-	withConfig := []string{"sh", "-c", `server=$1; shift; exec "$server" "$0" "$@"`, config} // it must come first
-	s := redistest.StartAt(t, "127.0.0.1:"+redistest.FreePort(t), withConfig, args...)
-	s.WaitUp()
-	return s
+	users := filepath.Join(t.TempDir(), "users.acl")
+	must(t, os.WriteFile(users, nil, 0o600))
+	return redistest.StartConfigured(t, "", "--aclfile", users)
 }
 
 // useEveryPrimitive acquires, extends, hands over and releases each kind of lock, while a second caller waits for it.

@@ -43,7 +43,7 @@ func Missing(tb testing.TB, what string) {
 	tb.Skipf("install %s to run this test", what)
 }
 
-// Server is one redis-server process without persistence.
+// Server is one redis-server process, by default without persistence.
 type Server struct {
 	Addr string
 	DB   *redis.Client // for the test's own commands
@@ -51,6 +51,7 @@ type Server struct {
 	tb      testing.TB
 	wrapper []string // command prefix, such as "ip netns exec NAME"
 	args    []string
+	config  string // the path of its configuration file, if any
 	cmd     *exec.Cmd
 
 	frozen atomic.Bool
@@ -80,6 +81,22 @@ func StartAt(tb testing.TB, addr string, wrapper []string, args ...string) *Serv
 	return s
 }
 
+// StartConfigured starts a server from a configuration file with the given lines, and waits until it is up. It keeps
+// that file and its data directory across restarts.
+func StartConfigured(tb testing.TB, lines string, args ...string) *Server {
+	tb.Helper()
+	Require(tb)
+	dir, port := tb.TempDir(), FreePort(tb)
+	s := newServer(tb, "127.0.0.1:"+port)
+	s.config, s.args = filepath.Join(dir, "redis.conf"), args
+	if err := os.WriteFile(s.config, fmt.Appendf(nil, "bind 127.0.0.1\nport %s\ndir %q\n%s\n", port, dir, lines), 0o600); err != nil {
+		tb.Fatal(err)
+	}
+	s.Restart()
+	s.WaitUp()
+	return s
+}
+
 // newServer returns a server that has no process yet.
 func newServer(tb testing.TB, addr string) *Server {
 	tb.Helper()
@@ -92,14 +109,15 @@ func newServer(tb testing.TB, addr string) *Server {
 	return s
 }
 
-// Restart starts the server again, without data, after [Server.Kill].
+// Restart starts the server again after [Server.Kill]. It has no data, unless it is from [StartConfigured].
 func (s *Server) Restart() {
 	s.tb.Helper()
-	host, port, _ := net.SplitHostPort(s.Addr)
-	args := append([]string{
-		"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir(),
-	}, supportedArgs(s.args)...)
-	args = slices.Concat(s.wrapper, args)
+	args := []string{"redis-server", s.config}
+	if s.config == "" {
+		host, port, _ := net.SplitHostPort(s.Addr)
+		args = []string{"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir()}
+	}
+	args = slices.Concat(s.wrapper, args, supportedArgs(s.args))
 	s.cmd = exec.Command(args[0], args[1:]...)
 	if err := s.cmd.Start(); err != nil {
 		s.tb.Fatal(err)

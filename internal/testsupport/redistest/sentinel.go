@@ -3,9 +3,6 @@ package redistest
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -22,26 +19,13 @@ func StartSentinel(tb testing.TB, masters ...*Server) (addr string, sentinel *re
 	return s.Addr, sentinel
 }
 
-// StartSentinelServer is like [StartSentinel] but returns a server that can be frozen or killed, though not restarted.
+// StartSentinelServer is like [StartSentinel] but returns a server that can be frozen or killed.
 func StartSentinelServer(tb testing.TB, masters ...*Server) *Server {
 	tb.Helper()
-	Require(tb)
-	port := FreePort(tb)
 	var conf strings.Builder
-	fmt.Fprintf(&conf, "bind 127.0.0.1\nport %s\n", port)
 	for i, m := range masters {
 		host, port, _ := net.SplitHostPort(m.Addr)
 		fmt.Fprintf(&conf, "sentinel monitor m%d %s %s 1\n", i, host, port)
 	}
-	file := filepath.Join(tb.TempDir(), "sentinel.conf")
-	if err := os.WriteFile(file, []byte(conf.String()), 0o600); err != nil {
-		tb.Fatal(err)
-	}
-	s := newServer(tb, "127.0.0.1:"+port)
-	s.cmd = exec.Command("redis-server", file, "--sentinel")
-	if err := s.cmd.Start(); err != nil {
-		tb.Fatal(err)
-	}
-	s.WaitUp()
-	return s
+	return StartConfigured(tb, conf.String(), "--sentinel")
 }

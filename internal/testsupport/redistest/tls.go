@@ -31,13 +31,26 @@ func StartTLS(tb testing.TB, args ...string) (s *Server, addr, cert, key string)
 // Certificate creates a self-signed certificate for 127.0.0.1 and returns the paths of its PEM files.
 func Certificate(tb testing.TB) (cert, key string) {
 	tb.Helper()
+	return CertificateFor(tb, "127.0.0.1")
+}
+
+// CertificateFor is like [Certificate] for the given host names and IP addresses.
+func CertificateFor(tb testing.TB, hosts ...string) (cert, key string) {
+	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "redlock test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: rand.Text()}, // OpenSSL looks up authorities by name
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
+	}
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
 	}
 	public, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	if err != nil {

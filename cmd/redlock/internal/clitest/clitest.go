@@ -58,6 +58,14 @@ func Command(nodes []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// Script prepares a shell that runs text in dir, and stops at the first failure. Its PATH begins with redlock and dir.
+func Script(dir string, nodes []string, text string) *exec.Cmd {
+	cmd := exec.Command("sh", "-ec", text)
+	cmd.Dir = dir
+	cmd.Env = append(Command(nodes).Env, "PATH="+programs+":"+dir+":"+os.Getenv("PATH"), "REDLOCK_NODE_TIMEOUT=3s")
+	return cmd
+}
+
 // Start starts the process, which does not outlive the test.
 func (r *Process) Start() {
 	r.T.Helper()
@@ -147,6 +155,14 @@ func WriteFile(t *testing.T, path, content string, mode os.FileMode) {
 	if err := os.WriteFile(path, []byte(content), mode); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// WriteScript writes an executable shell script, or fails the test.
+func WriteScript(t *testing.T, path, text string) {
+	t.Helper()
+	syscall.ForkLock.RLock() // a concurrent fork would keep the file open for writing, and executing it would fail
+	defer syscall.ForkLock.RUnlock()
+	WriteFile(t, path, "#!/bin/sh\n"+text+"\n", 0o700)
 }
 
 // CountClients returns the number of connections to s.

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
 	"github.com/redquorum/locks/cmd/redlock/internal/supervise"
@@ -116,95 +114,4 @@ func children(t *testing.T, parent int) map[string]int {
 		}
 	}
 	return found
-}
-
-// pty is a terminal with a shell that runs redlock as a job.
-type pty struct {
-	*clitest.Process
-	master *os.File
-	output redistest.Log
-}
-
-// startPTY starts redlock on a terminal. The shell ends with redlock's exit code, or once redlock is stopped.
-func startPTY(t *testing.T, nodes []string, args ...string) *pty {
-	t.Helper()
-	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skip("this test needs /dev/ptmx: ", err)
-	}
-	t.Cleanup(func() { master.Close() })
-	number, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer slave.Close()
-	p := &pty{Process: &clitest.Process{T: t, Cmd: clitest.Command(nodes)}, master: master}
-	p.Cmd.Path, p.Cmd.Args = "/bin/sh", append([]string{"sh", "-m", "-c", `"$0" "$@"; exit $?`, clitest.Program(clitest.RedlockName)}, args...)
-	p.Cmd.Stdin, p.Cmd.Stdout, p.Cmd.Stderr = slave, slave, slave
-	p.Cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	p.Start()
-	go p.read()
-	return p
-}
-
-func (p *pty) read() {
-	buf := make([]byte, 1024)
-	for {
-		n, err := p.master.Read(buf)
-		if err != nil {
-			return
-		}
-		_, _ = p.output.Write(buf[:n])
-	}
-}
-
-func (p *pty) awaitOutput(text string) {
-	p.T.Helper()
-	redistest.Eventually(p.T, "the terminal shows "+text, func() bool { return strings.Contains(p.output.String(), text) })
-}
-
-func (p *pty) enter(keys string) {
-	p.T.Helper()
-	if _, err := p.master.WriteString(keys); err != nil {
-		p.T.Fatal(err)
-	}
-}
-
-func (p *pty) expectExit(code int) {
-	p.T.Helper()
-	if got := p.Wait(); got != code {
-		p.T.Errorf("exit code %d, want %d; output %q", got, code, p.output.String())
-	}
-}
-
-// The command starts in the background. Ctrl-Z suspends neither the command nor renewal.
-func TestChild_GetsTerminalOnRead(t *testing.T) {
-	t.Parallel()
-	nodes := redistest.URLs(redistest.Start(t, 3))
-	const ctrlC, ctrlZ = "\x03", "\x1a"
-
-	p := startPTY(t, nodes, "run", "read", "--", "sh", "-c", "echo ready; read a; echo got:$a; read b; echo got:$b; exit 7")
-	p.awaitOutput("ready")
-	p.enter(ctrlZ + "one\n")
-	p.awaitOutput("got:one")
-	p.enter(ctrlZ + "two\n")
-	p.awaitOutput("got:two")
-	p.expectExit(7)
-
-	for _, first := range []string{"", "read a; "} { // in the background, and in the foreground
-		p = startPTY(t, nodes, "run", "interrupt", "--", "sh", "-c",
-			"trap 'exit 8' INT; echo ready; "+first+"echo set; while :; do sleep 0.02; done")
-		p.awaitOutput("ready")
-		p.enter("\n")
-		p.awaitOutput("set")
-		p.enter(ctrlC)
-		p.expectExit(8)
-	}
 }

@@ -13,3 +13,10 @@ func init() {
 		broadcastWindow = d
 	}
 }
+
+// KillSession kills the processes of a session that the test has started.
+func KillSession(session int) {
+	for _, p := range sessionProcesses(session) {
+		sendSignal(p.pid, os.Kill)
+	}
+}

@@ -112,3 +112,21 @@ func TestRun_ForwardsUserSignals(t *testing.T) {
 		clitest.Start(t, nodes, "run", sig, "--", "sh", "-c", script, sig).Expect(supervise.ExitSignal+int(syscall.SIGKILL), 0, "")
 	}
 }
+
+func TestSignals_JobControlNeverStopsRedlock(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	// The forwarded USR1 shows that redlock has finished starting the command.
+	script := "trap 'for s in TSTP TTIN TTOU; do kill -$s $PPID; done; exit 3' USR1; kill -USR1 $PPID; while :; do sleep 0.02; done"
+	r := &clitest.Process{T: t, Cmd: clitest.Command(nodes, "run", "job", "--", "sh", "-c", script)}
+	r.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the test's group may be orphaned, and then ignores these signals
+	r.Start()
+	r.ExpectText(3, "")
+}
+
+// On macOS and BSD, Go reports a stop by SIGSTOP differently from other stops.
+func TestChild_SurvivesPause(t *testing.T) {
+	t.Parallel()
+	script := "(while sleep 0.2; do kill -CONT $$; done) & kill -STOP $$; kill $!; exit 3"
+	clitest.Start(t, redistest.URLs(redistest.Start(t, 1)), "run", "job", "--", "sh", "-c", script).ExpectText(3, "")
+}

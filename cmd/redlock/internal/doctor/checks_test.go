@@ -120,6 +120,18 @@ func TestAdvice_RaisesMaxTTLOnlyWithFewMasters(t *testing.T) {
 	}
 }
 
+func TestNoteVolatile_NamesRiskOfLongLocks(t *testing.T) {
+	for masters := 1; masters <= 5; masters++ {
+		s := healthySurvey(masters)
+		s.Nodes[0].AppendOnly = false
+		report := reportOf(noteVolatile(s))
+		if !strings.Contains(report, "within WithMaxTTL (1m0s)") || !strings.Contains(report, "granted twice") ||
+			strings.Contains(report, "a client copies it") != (masters >= 3) {
+			t.Errorf("%d masters:\n%s", masters, report)
+		}
+	}
+}
+
 func TestFindNamespaces_ReportsTimeout(t *testing.T) {
 	config := &cli.Config{Endpoints: []env.Master{{Server: &redis.Options{Addr: "127.0.0.1:1"}}}}
 	expired, cancel := context.WithCancel(t.Context())

@@ -160,7 +160,7 @@ func warningRules(s *survey) []masterRule {
 			severity:    warning,
 			problem:     "takes writes without its replicas",
 			consequence: "After a Sentinel failover, it can keep granting locks and break mutual exclusion.",
-			advice: "Give it two replicas and run CONFIG SET min-replicas-to-write 1. " +
+			advice: "Give it two replicas, and run CONFIG SET min-replicas-to-write 1 and CONFIG REWRITE. " +
 				"Without Sentinel, locks need no replicas.",
 		}, func(h redlock.NodeHealth) bool { return h.Detached }},
 		{finding{
@@ -172,11 +172,14 @@ func warningRules(s *survey) []masterRule {
 	}
 }
 
+// enablePersistence includes CONFIG REWRITE, without which a restart loses both the setting and the locks.
+const enablePersistence = "CONFIG SET appendonly yes and CONFIG REWRITE"
+
 func persistenceAdvice(s *survey) string {
 	if s.IsSlotted() { // the restart guard cannot work
-		return "Run CONFIG SET appendonly yes on each of its servers."
+		return "Run " + enablePersistence + " on each of its servers."
 	}
-	return "Run CONFIG SET appendonly yes, or turn the restart guard on."
+	return "Run " + enablePersistence + ", or turn the restart guard on."
 }
 
 // hasFault returns a test for a master that has replied with one of the faults.

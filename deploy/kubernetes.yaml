@@ -85,7 +85,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts: [{name: data, mountPath: /data}]
-  # Without a volume, locks that outlast WithMaxTTL are lost in a rollout during which no client makes a call.
+  # Without a volume, locks that outlast WithMaxTTL survive a rollout only if an open client copies them.
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

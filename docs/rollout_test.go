@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,53 +23,49 @@ import (
 
 // A task is a recipe, or a task of the README.
 type task struct {
-	limit int           // of concurrent calls of work
-	ttl   time.Duration // if it exceeds the default WithMaxTTL
+	limit int // of concurrent calls of work
 	run   func(ctx context.Context, client *redlock.Client, work workFunc) error
 }
 
-const (
-	webhookRecipe = "Return a permit from a webhook"
-	jobTime       = 47 * time.Second // so that restarts hit jobs at different stages
-	stepTTL       = 5 * time.Minute
-)
+// jobTime makes restarts hit jobs at different stages.
+const jobTime = 47 * time.Second
 
 // tasks has the tasks by title.
 var tasks = map[string]task{
-	"Run a cron job on one host": {1, 0, runNightly},
-	"Elect a leader": {1, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Run a cron job on one host": {1, runNightly},
+	"Elect a leader": {1, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return redlock.Lead(ctx, client.Mutex("planner"), work)
 	}},
-	"Limit concurrency": {3, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Limit concurrency": {3, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return redlock.Do(ctx, client.Semaphore("render-farm", 3), work)
 	}},
-	"Fence a write": {1, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
-		return redlock.Do(ctx, client.Mutex("report"), work) // startHosts checks the tokens
+	"Fence a write": {1, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		return redlock.Do(ctx, client.Mutex("report"), work) // the fleet checks the tokens
 	}},
-	"Compute once, and share the result": {1, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Compute once, and share the result": {1, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		_, err := computeOnce(ctx, client, new(singleflight.Group), emptyCache(work), "page")
 		return err
 	}},
-	"Claim one of N shards or worker IDs": {2, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Claim one of N shards or worker IDs": {2, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return claimShard(ctx, client, 2, func(ctx context.Context, _ int) error { return work(ctx) })
 	}},
-	"Leave a request time to finish": {3, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Leave a request time to finish": {3, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*jobTime)
 		defer cancel()
 		return beforeDeadline(ctx, client, work)
 	}},
-	"Take several permits": {2, 0, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Take several permits": {2, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return withPermits(ctx, client, 2, work)
 	}},
-	webhookRecipe: {3, time.Hour, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+	"Return a permit from a webhook": {3, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		jobs := &remoteJobs{handles: map[int]string{}}
 		if err := takePermit(ctx, client, jobs, 1); err != nil {
 			return err
 		}
 		return errors.Join(work(ctx), returnPermit(ctx, client, jobs.handles[1]))
 	}},
-	"Replace a leader that hangs": {1, stepTTL, func(ctx context.Context, client *redlock.Client, work workFunc) error {
-		return leadWhileWorking(ctx, client, stepTTL, work)
+	"Replace a leader that hangs": {1, func(ctx context.Context, client *redlock.Client, work workFunc) error {
+		return leadWhileWorking(ctx, client, time.Hour, work)
 	}},
 }
 
@@ -78,55 +76,67 @@ func (emptyCache) Get(string) (any, bool) { return nil, false }
 
 func (fill emptyCache) Fill(ctx context.Context, _ string) (any, error) { return "text", fill(ctx) }
 
-// taskTexts returns the text of each task that uses real masters, by title.
-func taskTexts(t *testing.T) map[string]string {
+// taskTitles returns the titles of the manual's tasks that use real masters.
+func taskTitles(t *testing.T) (titles []string) {
 	t.Helper()
-	texts := map[string]string{}
 	for _, recipe := range strings.Split(readAll(t, "docs/recipes.md"), "\n## ")[1:] {
-		title, text, _ := strings.Cut(recipe, "\n")
-		texts[title] = collapse(text)
+		title, _, _ := strings.Cut(recipe, "\n")
+		titles = append(titles, title)
 	}
 	_, readme, _ := strings.Cut(readAll(t, "README.md"), "\n## Tasks\n")
 	readme, _, _ = strings.Cut(readme, "\n## ")
 	for _, paragraph := range strings.Split(readme, "\n**")[1:] {
-		title, text, _ := strings.Cut(paragraph, "**")
-		texts[strings.TrimSuffix(title, ".")] = collapse(text)
+		if title, text, _ := strings.Cut(paragraph, "**"); !strings.Contains(text, "fakelock") {
+			titles = append(titles, strings.TrimSuffix(title, "."))
+		}
 	}
-	delete(texts, "Test without Redis")
-	return texts
+	return titles
 }
 
-func TestRollout_DisturbsNoTask(t *testing.T) {
-	texts := taskTexts(t)
-	if len(texts) != len(tasks) {
-		t.Errorf("the manual has %d tasks, and this test %d", len(texts), len(tasks))
+func TestRollout_CoversEveryTask(t *testing.T) {
+	documented, tested := slices.Compact(slices.Sorted(slices.Values(taskTitles(t)))), slices.Sorted(maps.Keys(tasks))
+	if !slices.Equal(documented, tested) {
+		t.Errorf("the manual has the tasks %q, and this file has %q", documented, tested)
 	}
-	for title, text := range texts {
-		task, ok := tasks[title]
-		if !ok {
-			t.Fatalf("add %q to the tasks", title)
-		}
-		maxTTL := task.ttl
-		if strings.Contains(text, "With three or more masters, keep the default `WithMaxTTL`") {
-			maxTTL = 0
-		}
-		for _, keepsData := range locktest.Cases(true, false) {
+}
+
+// eachTask calls test with a fleet for each task, on masters that keep or lose their data as in volumes.
+func eachTask(t *testing.T, volumes []bool, test func(t *testing.T, f *fleet, keepsData bool)) {
+	t.Helper()
+	for title, task := range tasks {
+		for _, keepsData := range locktest.Cases(volumes...) {
 			t.Run(fmt.Sprint(title, ", volumes ", keepsData), func(t *testing.T) {
 				t.Parallel()
 				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-					cl.Options = []redlock.ClientOption{redlock.WithMaxTTL(maxTTL)}
-					running, stop := startHosts(t, cl, task)
-					defer stop()
-					locktest.WantErr(t, rollOut(t, cl, keepsData), nil)
-					for end := time.Now().Add(jobTime); int(running.Load()) < task.limit; time.Sleep(time.Second) {
-						if time.Now().After(end) {
-							t.Fatalf("only %d of %d jobs run after the rollout", running.Load(), task.limit)
-						}
-					}
+					ctx, cancel := context.WithCancel(t.Context())
+					f := &fleet{task: task, ctx: ctx, cl: cl, jobTime: jobTime, guard: fencing.NewMemoryGuard()}
+					defer f.hosts.Wait()
+					defer cancel()
+					test(t, f, keepsData)
 				})
 			})
 		}
 	}
+}
+
+func TestRollout_DisturbsNoTask(t *testing.T) {
+	eachTask(t, []bool{true, false}, func(t *testing.T, f *fleet, keepsData bool) {
+		f.addHosts(f.limit + 1)
+		locktest.WantErr(t, rollOut(t, f.cl, keepsData, f.cl.Client()), nil)
+		f.awaitLimit()
+	})
+}
+
+// The jobs outlast the rollout, and nobody else makes a call until it is over.
+func TestRollout_DisturbsNoIdleTask(t *testing.T) {
+	eachTask(t, []bool{false, true}, func(t *testing.T, f *fleet, keepsData bool) {
+		f.jobTime = 30 * time.Minute
+		f.addHosts(f.limit)
+		locktest.WantErr(t, rollOut(t, f.cl, keepsData, nil), nil)
+		f.addHosts(1)
+		time.Sleep(2 * time.Minute) // the longest quarantine
+		f.awaitLimit()
+	})
 }
 
 // The steps are those of "Lowering WithMaxTTL" in upgrading.md.
@@ -148,64 +158,80 @@ func TestRollout_NeedsLoweredMaxTTL(t *testing.T) {
 					locktest.WantErr(t, locktest.TryUnrelated(t, client), nil)
 				}
 				locktest.WantErr(t, takePermit(t.Context(), client.Client, jobs, 2), nil)
-				locktest.WantErr(t, rollOut(t, cl, false), want)
+				locktest.WantErr(t, rollOut(t, cl, false, cl.Client()), want)
 				locktest.WantTry(t, client.Semaphore("encoders", 1), cmp.Or(want, redlock.ErrHeld))
 			})
 		})
 	}
 }
 
-// startHosts repeats a task on one host more than its limit allows, until stop is called. It returns the number of
-// running jobs.
-func startHosts(t *testing.T, cl *locktest.Cluster, task task) (running *atomic.Int32, stop func()) {
-	t.Helper()
-	running = new(atomic.Int32)
-	guard := fencing.NewMemoryGuard()
-	var started atomic.Int32
-	work := func(ctx context.Context) error {
-		defer running.Add(-1)
-		if n := int(running.Add(1)); n > task.limit {
-			t.Errorf("%d jobs run, and the limit is %d", n, task.limit)
-		}
-		if started.Add(1) == 1 && task.limit > 1 { // one permit is held for as long as possible
-			<-ctx.Done()
-		}
-		locktest.Sleep(ctx, jobTime)
-		if cause := context.Cause(ctx); errors.Is(cause, redlock.ErrLeaseLost) {
-			t.Error(cause)
-		}
-		if lease, _ := redlock.FromContext(ctx); task.limit == 1 {
-			return cmp.Or(ctx.Err(), guard.Check(ctx, lease.Name(), lease.Token()))
-		}
-		return ctx.Err()
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var hosts sync.WaitGroup
-	for i := range task.limit + 1 {
-		client := cl.Client(locktest.Seeded(i))
-		hosts.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(time.Second) {
-				err := task.run(ctx, client.Client, work)
-				if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // of a recipe's own timeout
-					t.Error(err)
+// A fleet is a set of hosts that repeat a task until ctx is done. It fails the test if they exceed the task's limit.
+type fleet struct {
+	task
+
+	ctx     context.Context
+	cl      *locktest.Cluster
+	jobTime time.Duration
+	guard   fencing.Guard
+
+	hosts            sync.WaitGroup
+	started, running atomic.Int32 // jobs
+}
+
+func (f *fleet) addHosts(n int) {
+	for i := range n {
+		client := f.cl.Client(locktest.Seeded(i))
+		f.hosts.Go(func() {
+			for ; f.ctx.Err() == nil; time.Sleep(time.Second) {
+				err := f.run(f.ctx, client.Client, f.work)
+				if err != nil && f.ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // of a recipe's own timeout
+					f.cl.T.Error(err)
 				}
 			}
 		})
 		time.Sleep(1100 * time.Millisecond)
 	}
-	return running, func() { cancel(); hosts.Wait() }
 }
 
-// rollOut restarts the masters at the pace of the manifest. It ends early with the first error of an unrelated mutex.
-func rollOut(t *testing.T, cl *locktest.Cluster, keepsData bool) error {
+func (f *fleet) work(ctx context.Context) error {
+	defer f.running.Add(-1)
+	if n := int(f.running.Add(1)); n > f.limit {
+		f.cl.T.Errorf("%d jobs run, and the limit is %d", n, f.limit)
+	}
+	if f.started.Add(1) == 1 && f.limit > 1 { // one permit is held for as long as possible
+		<-ctx.Done()
+	}
+	locktest.Sleep(ctx, f.jobTime)
+	if cause := context.Cause(ctx); errors.Is(cause, redlock.ErrLeaseLost) {
+		f.cl.T.Error(cause)
+	}
+	if lease, ok := redlock.FromContext(ctx); ok && f.limit == 1 {
+		return cmp.Or(ctx.Err(), f.guard.Check(ctx, lease.Name(), lease.Token()))
+	}
+	return ctx.Err()
+}
+
+// awaitLimit waits until as many jobs run as the task allows.
+func (f *fleet) awaitLimit() {
+	for end := time.Now().Add(jobTime); int(f.running.Load()) < f.limit; time.Sleep(time.Second) {
+		if time.Now().After(end) {
+			f.cl.T.Fatalf("only %d of %d jobs run after the rollout", f.running.Load(), f.limit)
+		}
+	}
+}
+
+// rollOut restarts the masters at the pace of the manifest. A bystander, unless nil, keeps using an unrelated mutex, and
+// its first error ends the rollout.
+func rollOut(t *testing.T, cl *locktest.Cluster, keepsData bool, bystander *locktest.Client) error {
 	t.Helper()
 	const downtime = 30 * time.Second
 	seconds := regexp.MustCompile(`initialDelaySeconds: (\d+)`).FindStringSubmatch(readAll(t, "deploy/kubernetes.yaml"))[1]
 	pace, err := time.ParseDuration(seconds + "s")
-	bystander := cl.Client()
 	lockFor := func(d time.Duration) {
 		for end := time.Now().Add(d); err == nil && time.Now().Before(end); time.Sleep(time.Second) {
-			err = locktest.TryUnrelated(t, bystander)
+			if bystander != nil {
+				err = locktest.TryUnrelated(t, bystander)
+			}
 		}
 	}
 	for i := 0; i < len(cl.Nodes) && err == nil; i++ {

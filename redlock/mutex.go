@@ -14,8 +14,9 @@ import (
 // end, or fails with [ErrWouldDeadlock].
 type Mutex struct{ spec lockSpec }
 
-// Mutex returns the mutex with the given name, of 1 to [MaxNameLen] bytes. It does no I/O. If the name or an option is
-// invalid, the methods of the result fail with [ErrInvalid].
+// Mutex returns the mutex with the given name, of 1 to [MaxNameLen] bytes. It does not block, but a lock that outlasts
+// [WithMaxTTL] starts background checks of the masters. If the name or an option is invalid, the methods of the result
+// fail with [ErrInvalid].
 func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 	m := new(Mutex)
 	m.spec.init(c, node.Mutex, []string{name}, opts)
@@ -91,8 +92,8 @@ type Group struct{ spec lockSpec }
 // Group returns a lock on all of names. Order and duplicates are ignored, and overlapping groups cannot deadlock. A
 // group takes as many round trips as a mutex.
 //
-// Group does no I/O. The methods of the result fail with [ErrInvalid] if there are no names or more than [MaxNames], or
-// if a name or option is invalid. If a master is a cluster, all names must share a hash slot.
+// Like [Client.Mutex], Group does not block. The methods of the result fail with [ErrInvalid] if there are no names or
+// more than [MaxNames], or if a name or option is invalid. If a master is a cluster, all names must share a hash slot.
 func (c *Client) Group(names []string, opts ...Option) *Group {
 	if len(names) == 0 {
 		return &Group{lockSpec{client: c, err: invalidError("acquire", "", "a group needs at least one name")}}

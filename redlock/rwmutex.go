@@ -16,8 +16,8 @@ import (
 // [ErrWouldDeadlock]), but a write lock can be downgraded with [RWMutex.Downgrade].
 type RWMutex struct{ reader, writer lockSpec }
 
-// RWMutex returns the read-write lock with the given name. It does no I/O. If the name or an option is invalid,
-// operations on the result fail with [ErrInvalid]. [WithMinHold] is not supported.
+// RWMutex returns the read-write lock with the given name. Like [Client.Mutex], it does not block. If the name or an
+// option is invalid, operations on the result fail with [ErrInvalid]. [WithMinHold] is not supported.
 func (c *Client) RWMutex(name string, opts ...Option) *RWMutex {
 	m := new(RWMutex)
 	m.reader.init(c, node.Reader, []string{name}, opts)

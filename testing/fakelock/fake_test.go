@@ -264,3 +264,14 @@ func TestNew_RejectsInvalidOptions(t *testing.T) {
 		}).wantFailed(t, "fakelock: ", want)
 	}
 }
+
+// Background checks would make the sleep take hours of real time. A leaked goroutine would fail the bubble.
+func TestFake_StaysIdleWithLongLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := fakelock.New(t).Client().Mutex("job", redlock.WithTTL(time.Hour))
+		time.Sleep(redlock.MaxDuration)
+		if err := tryAcquire(t, m).Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -61,6 +61,15 @@ func (c *Config) RegisterFlags(cmd *cobra.Command) {
 	}
 }
 
+// RegisterHolderFlags is RegisterFlags for a subcommand that holds a lock, and so takes part in the restart guard.
+func (c *Config) RegisterHolderFlags(cmd *cobra.Command) {
+	c.RegisterFlags(cmd)
+	c.TTL = DefaultTTL
+	cmd.Flags().Var(durationflag.New(&c.MaxTTL, c.MaxTTL), "max-ttl",
+		"longest TTL that a quarantine waits out; use the same value in all clients")
+	DisableFileCompletion(cmd, "max-ttl")
+}
+
 // Load fills in the settings that no flag has set from the environment, and validates the result.
 func (c *Config) Load() error {
 	err := c.Read()

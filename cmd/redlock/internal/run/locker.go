@@ -7,15 +7,15 @@ import (
 
 // locker returns the lock selected by the flags and names.
 func (o *options) locker(client *redlock.Client, opts ...redlock.Option) redlock.Locker {
-	switch name := o.names[0]; {
+	switch name := o.Names[0]; {
 	case o.permits > 0:
 		return client.Semaphore(name, o.permits, opts...)
 	case o.shared:
 		return client.RWMutex(name, opts...).Reader()
 	case o.writer:
 		return client.RWMutex(name, opts...).Writer()
-	case len(o.names) > 1:
-		return client.Group(o.names, opts...)
+	case len(o.Names) > 1:
+		return client.Group(o.Names, opts...)
 	default:
 		return client.Mutex(name, opts...)
 	}
@@ -39,9 +39,9 @@ func (o *options) checkKind(hasPermits bool) error {
 		return nil
 	case len(kinds) > 1:
 		return cli.UsageError("%s and %s do not go together: use one of them", kinds[0], kinds[1])
-	case len(o.names) > 1:
-		return cli.UsageError("%s is for one NAME, and you have %d: leave it out to lock them together", kinds[0], len(o.names))
-	case o.fair:
+	case len(o.Names) > 1:
+		return cli.UsageError("%s is for one NAME, and you have %d: leave it out to lock them together", kinds[0], len(o.Names))
+	case o.Fair:
 		return cli.UsageError("--fair does nothing with %s, which is always fair: leave it out", kinds[0])
 	case o.minHold > 0:
 		return cli.UsageError("--min-hold does not work with %s: leave one of them out", kinds[0])

@@ -1,4 +1,4 @@
-package run
+package acquire
 
 import (
 	"context"
@@ -17,7 +17,7 @@ const quarantinePollInterval = 250 * time.Millisecond
 
 // tryAfterQuarantine is TryAcquire, except that it waits while only quarantines prevent a quorum. A quarantine starts
 // with the first client after a restart, so a rare job would otherwise fail on every host, hours after that restart.
-func (o *options) tryAfterQuarantine(
+func (o *Options) tryAfterQuarantine(
 	ctx context.Context, client *redlock.Client, locker redlock.Locker,
 ) (*redlock.Lease, error) {
 	lease, err := locker.TryAcquire(ctx)
@@ -32,7 +32,7 @@ func (o *options) tryAfterQuarantine(
 		return nil, fmt.Errorf("%w: a quarantine lasts another %s, which is too long for --max-ttl %v: run redlock doctor",
 			redlock.ErrNoQuorum, cli.FormatDuration(remaining), o.MaxTTL)
 	case remaining > 0:
-		cli.PrintError(o.stderr, fmt.Errorf("waiting up to %s for the restart guard: "+
+		cli.PrintError(o.Stderr, fmt.Errorf("waiting up to %s for the restart guard: "+
 			"a master is quarantined, because it is new, has restarted or has lost its data", cli.FormatDuration(remaining)))
 		waitCtx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()

@@ -1,6 +1,6 @@
 //go:build unix
 
-package run_test
+package acquire_test
 
 import (
 	"strings"

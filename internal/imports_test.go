@@ -36,7 +36,7 @@ var importRules = []struct{ files, except, imports, reason string }{
 		``, tests + `|cmd/|(redlock|internal/env|internal/node/redisnode|fencing/redisguard)/\w+\.go`,
 		`github.com/redis/go-redis/`, "use the node interface",
 	},
-	{command + `\w+/`, testFiles + `|` + command + `(root|clitest)/`, `/` + command + `(run|doctor|inspect|demo|root)/`,
+	{command + `\w+/`, testFiles + `|` + command + `(root|clitest)/`, `/` + command + `(run|pipeline|doctor|inspect|demo|root)/`,
 		"only package root knows the subcommands"},
 	{command + `supervise/`, testFiles, `/` + command + `|github.com/spf13/`, "it knows no flags"},
 	{command + `(cli|doctor|inspect)/`, testFiles, `/` + command + `supervise/|os/exec/`, "only redlock run starts processes"},

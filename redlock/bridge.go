@@ -78,6 +78,17 @@ func (internals) Roster(ctx context.Context, c *Client, health []NodeHealth) []*
 
 func (internals) IsHeld(err error) bool { return isHeld(err) }
 
+func (internals) HolderOf(m *Mutex, handle, op string) (string, error) {
+	if m.spec.err != nil {
+		return "", withOp(m.spec.err, op)
+	}
+	detached, err := m.spec.parseHandle(handle)
+	if err != nil {
+		return "", withOp(err, op)
+	}
+	return node.PublicID(detached.Holder), nil
+}
+
 func (internals) Age(l *Lease) time.Duration { return l.client.clock.Since(l.acquireStart) }
 
 // NewOver returns a client over internal nodes.

@@ -32,6 +32,7 @@ func (ls *lockSpec) formatHandle(d quorum.Detached) string {
 
 // parseHandle reverses formatHandle. Its errors do not quote the handle.
 func (ls *lockSpec) parseHandle(handle string) (quorum.Detached, error) {
+	handle = strings.TrimSpace(handle) // a file adds a newline, and a char column pads
 	fields := strings.SplitN(handle, ".", 5)
 	version, slot, isPermit := strings.Cut(fields[0], "-")
 	if len(handle) > maxHandleLen || len(fields) != 4 || version != handleVersion {

@@ -66,7 +66,7 @@ func (c *Client) warnIfLong(ttl, minHold time.Duration) {
 		return
 	}
 	const problem = "redlock: a lock lasts longer than WithMaxTTL; "
-	topic, message := dispatch.Advice, problem+"a restart of the master can end its minimum hold early"
+	topic, message := dispatch.LongLock, problem+"a restart of the master can end its minimum hold early"
 	length := slog.Duration("lasts", max(ttl, minHold))
 	switch {
 	case len(c.engine.Nodes()) > 1:

@@ -58,3 +58,30 @@ func TestReleases_RespectHandedPermits(t *testing.T) {
 		})
 	}
 }
+
+func TestReleases_ExcludeLockCommand(t *testing.T) {
+	current := buildVersion(t, currentTree)
+	for _, dir := range releaseTrees(t) {
+		t.Run(filepath.Base(dir), func(t *testing.T) {
+			t.Parallel()
+			released, d := buildVersion(t, dir), newSite(t, three[0])
+			rival := current.bin + "/redlock lock --node $A --node $B --node $C --for 1h --wait 0 qa"
+			for _, step := range []struct {
+				version version
+				text    string
+				code    int
+			}{
+				{current, `redlock lock --for 1h qa >handle`, 0},
+				{released, `redlock run --wait 0 qa -- true`, 75},
+				{released, `test "$(echo try mutex qa | worker redis://$A redis://$B redis://$C)" = 0`, 0},
+				{current, `redlock unlock --handle "$(cat handle)" qa`, 0},
+				{released, `redlock run --wait 30s qa -- ` + rival, 75},
+				{released, `redlock run --wait 30s qa -- true`, 0},
+			} {
+				if o := d.shell(step.version, step.text); o.code != step.code {
+					t.Fatalf("%s\nwant exit code %d, got %v", step.text, step.code, o)
+				}
+			}
+		})
+	}
+}

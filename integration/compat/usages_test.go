@@ -92,6 +92,10 @@ var usages = []usage{
 		{text: `redlock run --max-hold 1d job -- true`},
 		{text: `redlock run job --fair --label 'web 1' -- true`},
 		{text: `redlock run --fair=true --quiet=false job -- true`},
+		{text: `redlock run --foreground job -- true`},
+		{text: `h=$(redlock lock --for 1h --wait 1m --fair --label 'build 17' qa) && ` +
+			`redlock verify -q --handle "$h" --min-left 20m qa && redlock unlock -q --handle "$h" qa`},
+		{text: `redlock lock --for 10s --json -q -E 0 --max-ttl 1m qa`, prints: `^\{"handle":.*"holder":.*"token":`},
 		{text: `redlock run orders invoices -- true`},
 		{text: `redlock run --permits 2 job -- true`},
 		{text: `redlock run --shared job -- true && redlock run --writer job -- true`},

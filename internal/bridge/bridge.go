@@ -46,6 +46,9 @@ type Internals interface {
 	Quarantines(c *redlock.Client) []time.Duration
 	// IsHeld is errors.Is(err, redlock.ErrHeld) for the error of any Locker, including one that predates ErrHeld.
 	IsHeld(err error) bool
+	// HolderOf returns the [redlock.Holder.ID] in a handle of m. It does no I/O, and rejects what Resume would with
+	// ErrInvalid. op names the operation in that error.
+	HolderOf(m *redlock.Mutex, handle, op string) (string, error)
 	// Age returns the time that counts against [redlock.WithMaxHold]. It includes the attempt that acquired l.
 	Age(l *redlock.Lease) time.Duration
 }

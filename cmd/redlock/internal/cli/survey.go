@@ -87,6 +87,12 @@ func (s *Survey) IsProtected() bool {
 // SupportsGuard reports whether a master has answered, and the restart guard can detect its restarts.
 func SupportsGuard(h redlock.NodeHealth) bool { return h.ID != "" && !h.Slotted }
 
+// IsVolatile reports whether a master says that it writes no append-only file.
+func IsVolatile(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }
+
+// EnablePersistence is the remedy for such a master. Without CONFIG REWRITE, a restart loses the setting and the locks.
+const EnablePersistence = "CONFIG SET appendonly yes and CONFIG REWRITE"
+
 // IgnoreQuarantines counts the quarantined masters as voting.
 func (s *Survey) IgnoreQuarantines() {
 	for i := range s.Nodes {

@@ -13,20 +13,30 @@ import (
 type warningHandler struct {
 	w     io.Writer
 	quiet bool
+
+	ttlFlag   string // stands for WithTTL
+	longLocks bool   // the advice includes that on long locks
 }
 
 // NewWarningLogger returns a logger that prints to w. If quiet is set, it prints only dangers, as cron mails every
 // line. It never prints outages: one that affects the command is reported as its error.
 func NewWarningLogger(w io.Writer, quiet bool) *slog.Logger {
-	return slog.New(warningHandler{w, quiet})
+	return slog.New(warningHandler{w: w, quiet: quiet, ttlFlag: "--ttl", longLocks: true})
+}
+
+// NewLockLogger is NewWarningLogger for redlock lock, whose TTL is --for, and which gives its own advice on long locks.
+func NewLockLogger(w io.Writer, quiet bool) *slog.Logger {
+	return slog.New(warningHandler{w: w, quiet: quiet, ttlFlag: "--for"})
 }
 
 func (h warningHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	topic := dispatch.TopicOf(ctx)
-	return level >= slog.LevelWarn && (topic == dispatch.Danger || topic == dispatch.Advice && !h.quiet)
+	isAdvice := topic == dispatch.Advice || topic == dispatch.LongLock && h.longLocks
+	return level >= slog.LevelWarn && (topic == dispatch.Danger || isAdvice && !h.quiet)
 }
 
 func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
+	flagNames := strings.NewReplacer("WithTTL", h.ttlFlag, "WithMaxTTL", "--max-ttl", "WithRestartGuard", "--restart-guard")
 	line := flagNames.Replace(strings.TrimPrefix(r.Message, "redlock: "))
 	var details, sentences []string
 	for a := range r.Attrs {
@@ -49,6 +59,3 @@ func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 // The library passes all attributes with the record.
 func (h warningHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h warningHandler) WithGroup(string) slog.Handler      { return h }
-
-// flagNames replaces the library's options with the corresponding flags.
-var flagNames = strings.NewReplacer("WithTTL", "--ttl", "WithMaxTTL", "--max-ttl", "WithRestartGuard", "--restart-guard")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/internal/node/redisnode"
 	"github.com/redquorum/locks/redlock"
 )
@@ -168,18 +169,15 @@ func warningRules(s *survey) []masterRule {
 			problem:     "writes no append-only file",
 			consequence: "It loses its locks on restart, and without the restart guard it can then grant them again.",
 			advice:      persistenceAdvice(s),
-		}, func(h redlock.NodeHealth) bool { return isVolatile(h) && !s.IsProtected() }},
+		}, func(h redlock.NodeHealth) bool { return cli.IsVolatile(h) && !s.IsProtected() }},
 	}
 }
 
-// enablePersistence includes CONFIG REWRITE, without which a restart loses both the setting and the locks.
-const enablePersistence = "CONFIG SET appendonly yes and CONFIG REWRITE"
-
 func persistenceAdvice(s *survey) string {
 	if s.IsSlotted() { // the restart guard cannot work
-		return "Run " + enablePersistence + " on each of its servers."
+		return "Run " + cli.EnablePersistence + " on each of its servers."
 	}
-	return "Run " + enablePersistence + ", or turn the restart guard on."
+	return "Run " + cli.EnablePersistence + ", or turn the restart guard on."
 }
 
 // hasFault returns a test for a master that has replied with one of the faults.
@@ -189,8 +187,6 @@ func hasFault(faults ...redisnode.Fault) func(redlock.NodeHealth) bool {
 
 // isAnonymous reports whether scripts on the master get no reply to INFO.
 func isAnonymous(h redlock.NodeHealth) bool { return h.ID == "" && h.Version == "" }
-
-func isVolatile(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }
 
 // majorVersion returns the server's major version and whether it is known.
 func majorVersion(h redlock.NodeHealth) (int, bool) {

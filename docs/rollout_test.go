@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/bridge"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -67,6 +68,33 @@ var tasks = map[string]task{
 	"Replace a leader that hangs": {1, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		return leadWhileWorking(ctx, client, time.Hour, work)
 	}},
+	pipelineRecipe: {1, runPipeline},
+}
+
+// pipelineRecipe leaves no client open, so the manual requires persistence for it.
+const pipelineRecipe = "Lock across a pipeline"
+
+// runPipeline makes the calls of redlock lock and redlock unlock. integration/manual runs the commands themselves.
+func runPipeline(ctx context.Context, client *redlock.Client, work workFunc) error {
+	staging := client.Mutex("staging")
+	lease, err := staging.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	if err := lease.Extend(ctx, time.Hour); err != nil {
+		return err
+	}
+	handle, err := lease.Detach(ctx)
+	if err != nil {
+		return err
+	}
+	if err := work(ctx); err != nil {
+		return err
+	}
+	if resumed, err := staging.Resume(ctx, handle); err == nil {
+		return resumed.Release(ctx)
+	}
+	return staging.ForceRelease(ctx, lease.Holder())
 }
 
 // emptyCache is a store that calls its function for every value.
@@ -104,10 +132,15 @@ func TestRollout_CoversEveryTask(t *testing.T) {
 func eachTask(t *testing.T, volumes []bool, test func(t *testing.T, f *fleet, keepsData bool)) {
 	t.Helper()
 	for title, task := range tasks {
-		for _, keepsData := range locktest.Cases(volumes...) {
+		cases, options := locktest.Cases(volumes...), []redlock.ClientOption(nil)
+		if title == pipelineRecipe {
+			cases, options = []bool{true}, []redlock.ClientOption{bridge.Redlock.WithoutIdleChecks()}
+		}
+		for _, keepsData := range cases {
 			t.Run(fmt.Sprint(title, ", volumes ", keepsData), func(t *testing.T) {
 				t.Parallel()
 				locktest.RunWithDefaultMaxTTL(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					cl.Options = options
 					ctx, cancel := context.WithCancel(t.Context())
 					f := &fleet{task: task, ctx: ctx, cl: cl, jobTime: jobTime, guard: fencing.NewMemoryGuard()}
 					defer f.hosts.Wait()

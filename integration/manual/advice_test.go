@@ -42,7 +42,7 @@ func TestPersistenceAdvice_KeepsLongLockThroughRestart(t *testing.T) {
 			}
 			d.run(t, "redlock run --min-hold 1h job -- true")
 			follow(t, s, advice)
-			if code, out := d.try(t, "redlock run --wait 0 job -- true"); code != 75 {
+			if code, out := d.try(t, "redlock run --wait 0 job -- true"); code != exitHeld {
 				t.Errorf("exit code %d, want that of a held lock:\n%s", code, out)
 			}
 		})

@@ -22,7 +22,7 @@ func TestCommands_Run(t *testing.T) {
 			for _, line := range slices.Compact(slices.Sorted(slices.Values(content.commands(t)))) {
 				words := strings.Fields(line)
 				switch {
-				case strings.Contains(line, " | "):
+				case strings.Contains(line, " | "), strings.Contains(line, " handle"): // see also TestPipeline_ReadmeTask
 					continue
 				case len(words) == 2 && words[1] != "doctor": // only the name of a subcommand
 					line += " --help"

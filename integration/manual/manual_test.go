@@ -133,6 +133,14 @@ func (d deployment) run(t *testing.T, line string) {
 // try runs a line of the manual in a shell. Scripts that it calls do nothing.
 func (d deployment) try(t *testing.T, line string) (code int, output []byte) {
 	t.Helper()
+	cmd := d.command(t, line)
+	output, _ = cmd.CombinedOutput()
+	return cmd.ProcessState.ExitCode(), output
+}
+
+// command prepares the shell for try, in a new directory.
+func (d deployment) command(t *testing.T, line string) *exec.Cmd {
+	t.Helper()
 	if out, err := build(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -149,8 +157,7 @@ func (d deployment) try(t *testing.T, line string) (code int, output []byte) {
 		"REDLOCK_NODES=" + strings.Join(d.urls, ","),
 		"REDLOCK_NODE_TIMEOUT=" + nodeTimeout.String(),
 	}, d.env...)
-	output, _ = cmd.CombinedOutput()
-	return cmd.ProcessState.ExitCode(), output
+	return cmd
 }
 
 // warnsOnlyOfSpeed reports whether doctor has found slow masters and nothing else, as it may on a busy machine.

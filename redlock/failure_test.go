@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -181,27 +182,31 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 	t.Parallel()
 	config := func(s *redistest.Server, key, value string) { s.DB.ConfigSet(context.Background(), key, value) }
 	for _, tt := range []struct {
-		code        string
-		begin, pass func(s *redistest.Server)
+		code  string
+		begin func(t *testing.T, s *redistest.Server)
+		pass  func(s *redistest.Server)
 	}{
 		{
 			"OOM",
-			func(s *redistest.Server) { config(s, "maxmemory", "1") },
+			func(_ *testing.T, s *redistest.Server) { config(s, "maxmemory", "1") },
 			func(s *redistest.Server) { config(s, "maxmemory", "0") },
 		},
 		{
-			"READONLY", func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "127.0.0.1", redistest.FreePort(t)) },
+			"READONLY", func(t *testing.T, s *redistest.Server) {
+				s.DB.ReplicaOf(context.Background(), "127.0.0.1", redistest.FreePort(t))
+			},
 			func(s *redistest.Server) { s.DB.ReplicaOf(context.Background(), "NO", "ONE") },
 		},
-		{"MISCONF", func(s *redistest.Server) {
-			config(s, "dir", "/proc")
+		{"MISCONF", func(t *testing.T, s *redistest.Server) {
+			dir := t.TempDir()
+			locktest.WantErr(t, errors.Join(s.DB.ConfigSet(t.Context(), "dir", dir).Err(), os.Remove(dir)), nil)
 			config(s, "save", "3600 1")
 			s.DB.BgSave(context.Background())
-			for !strings.Contains(s.DB.Info(context.Background(), "persistence").Val(), "rdb_last_bgsave_status:err") {
-				time.Sleep(10 * time.Millisecond)
-			}
+			redistest.Eventually(t, "the save fails", func() bool {
+				return strings.Contains(s.DB.Info(t.Context(), "persistence").Val(), "rdb_last_bgsave_status:err")
+			})
 		}, func(s *redistest.Server) { config(s, "save", "") }},
-		{"BUSY", func(s *redistest.Server) {
+		{"BUSY", func(_ *testing.T, s *redistest.Server) {
 			config(s, "lua-time-limit", "1")
 			go s.DB.Eval(context.Background(), "while true do end", nil)
 			for !redis.HasErrorPrefix(s.DB.Get(context.Background(), "x").Err(), "BUSY") {
@@ -217,7 +222,7 @@ func TestFailure_RecoversFromTransientErrors(t *testing.T) {
 			held := locktest.Acquire(t, c.Mutex("held", redlock.WithTTL(time.Minute),
 				redlock.WithExtendInterval(100*time.Millisecond), redlock.WithAutoExtend(true)))
 			for _, s := range servers[:2] {
-				tt.begin(s)
+				tt.begin(t, s)
 			}
 			_, err := c.Mutex("x").TryAcquire(t.Context())
 			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrNotAcquired))
@@ -347,6 +352,9 @@ var namespaces atomic.Int32
 // serversInNamespace starts five masters in a network namespace of their own, in which packets can be dropped.
 func serversInNamespace(t *testing.T) (servers []*redistest.Server, cut, heal serverAction) {
 	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("network namespaces need Linux")
+	}
 	redistest.Require(t)
 	redistest.Tool(t, "ip")
 	redistest.Tool(t, "iptables")

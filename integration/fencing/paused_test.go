@@ -183,7 +183,8 @@ func (w *process) pause() {
 		w.t.Fatal(err)
 	}
 	var status syscall.WaitStatus
-	if _, err := syscall.Wait4(w.process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
+	// On macOS, a stop by SIGSTOP counts as Continued.
+	if _, err := syscall.Wait4(w.process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() && !status.Continued() {
 		w.t.Fatalf("the process did not stop: %v, %v", status, err)
 	}
 }

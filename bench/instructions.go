@@ -68,7 +68,8 @@ func (c *checker) instructions(ctx context.Context) (err error) {
 		{oursGuarded + " permit", oneAtATime(openGuardedDo(namedSemaphore)), 11.6},
 		{oursGuarded + " reader", oneAtATime(openGuardedDo(namedReader)), 9.8},
 		{oursGuarded + " writer", oneAtATime(openGuardedDo(namedWriter)), 9.3},
-		{ours + " permit that waits", waitingLeases, 36.2},
+		{ours + " permit that waits", waitingLeases(0), 37.5},
+		{ours + " permit that waits 5 s", waitingLeases(5 * time.Second), 49},
 	} {
 		count, err := p.perLock(ctx, variant.work)
 		if err != nil {

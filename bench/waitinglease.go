@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -20,9 +21,14 @@ const (
 	queuedCallers  = 5
 )
 
-// waitingLeases is a workload of n leases that wait for a busy semaphore. It sends their scripts itself, on a simulated
-// clock, because the polls and heartbeats of a client depend on the machine's speed.
-func waitingLeases(ctx context.Context, addrs []string, n int) (err error) {
+// waitingLeases returns a workload of leases that wait for a busy semaphore, with tickets of the given age.
+func waitingLeases(age time.Duration) workload {
+	return func(ctx context.Context, addrs []string, n int) error { return runWaitingLeases(ctx, addrs, n, age) }
+}
+
+// runWaitingLeases sends the scripts of n leases itself, on a simulated clock, because the polls and heartbeats of a
+// client depend on the machine's speed.
+func runWaitingLeases(ctx context.Context, addrs []string, n int, age time.Duration) (err error) {
 	keys, err := node.NewKeys("lock", "busy")
 	if err != nil {
 		return err
@@ -38,7 +44,9 @@ func waitingLeases(ctx context.Context, addrs []string, n int) (err error) {
 	const waiting = wokenCallers + queuedCallers
 	start := time.Now()
 	arrival := func(caller int) time.Time { return start.Add(time.Duration(caller) * 2 * time.Millisecond) }
-	settledTicket := func(caller int) *node.Ticket { return &node.Ticket{Number: arrival(caller).UnixMicro(), Settled: true} }
+	settledTicket := func(caller int) *node.Ticket {
+		return &node.Ticket{Number: arrival(caller).Add(-age).UnixMicro(), Settled: true}
+	}
 	for i := 0; i < n && err == nil; i++ {
 		s.now = arrival(i)
 		if i >= waiting+holdingCallers {
@@ -87,13 +95,17 @@ func (s *scriptedSemaphore) run(ctx context.Context, kind node.Kind, caller int,
 	return err
 }
 
-// load returns the digest of a variant of original that takes the time from its last two arguments.
+// queueExpiry matches the calls that let an idle queue expire, which happens in real time.
+var queueExpiry = regexp.MustCompile(`('PEXPIRE', (?:queue|waiters)), '\d+'`)
+
+// load returns the digest of a variant of original that takes the time from its last two arguments, and whose
+// queue outlasts a stall of the machine.
 func (s *scriptedSemaphore) load(ctx context.Context, original *script.Script) (_ string, err error) {
 	if s.digests[original] == "" {
 		const readClock = "redis.call('TIME')"
 		text := "local simulatedTime = {table.remove(ARGV), table.remove(ARGV)}\n" +
 			strings.ReplaceAll(original.Text, readClock, readClock+" and simulatedTime")
-		s.digests[original], err = s.master.ScriptLoad(ctx, text).Result()
+		s.digests[original], err = s.master.ScriptLoad(ctx, queueExpiry.ReplaceAllString(text, "$1, '3600000'")).Result()
 	}
 	return s.digests[original], err
 }

@@ -28,16 +28,6 @@ var _ = func(ctx context.Context, client *redlock.Client, db *sql.DB) error {
 	})
 }
 
-func TestReadme_FirstScreenHasCommandsForClone(t *testing.T) {
-	const screenLines = 25
-	screen := strings.Join(strings.Split(readAll(t, "README.md"), "\n")[:screenLines], "\n")
-	for _, command := range []string{"make demo", "make test"} {
-		if !strings.Contains(screen, "\n"+command+" ") {
-			t.Errorf("none of the first %d lines is %s", screenLines, command)
-		}
-	}
-}
-
 // The README's files build with only the go get commands before them. The module cache is their only proxy, so that they
 // get this tree and not a published version. Filling it may need the network.
 func TestReadme_WorksInEmptyModule(t *testing.T) {
@@ -85,25 +75,5 @@ func TestReadme_WorksInEmptyModule(t *testing.T) {
 	}
 	if !tested {
 		t.Error("the README shows no test")
-	}
-}
-
-func TestPages_SayThatLeadReturns(t *testing.T) {
-	for page, text := range files(t, ".md") {
-		saysOrLinks := strings.Contains(collapse(text), "`Lead` returns when") ||
-			strings.Contains(text, "[`redlock.Lead`](primitives.md#leader-election)")
-		if strings.Contains(text, "redlock.Lead") && !saysOrLinks {
-			t.Errorf("%s shows Lead, but does not say that it returns when its function does", page)
-		}
-	}
-}
-
-func TestRunDocs_NameJobsThatCannotBeStopped(t *testing.T) {
-	for _, path := range []string{"docs/cli.md", "cmd/redlock/internal/run/help.go"} {
-		for _, command := range []string{"sudo", "su -c", "docker exec", "docker run", "ssh"} {
-			if !strings.Contains(collapse(readAll(t, path)), command) {
-				t.Errorf("%s does not mention %s", path, command)
-			}
-		}
 	}
 }

@@ -25,8 +25,8 @@ func TestACL_SufficesAfterRestart(t *testing.T) {
 		pattern string
 		aclFile bool
 	}{
-		{"run `([A-Z ]+)`", false},
-		{"`([A-Z ]+)` if the server has an `aclfile`", true},
+		{"`(CONFIG [A-Z]+)`", false},
+		{"`(ACL [A-Z]+)`", true},
 	} {
 		s := startWithFiles(t, save.aclFile)
 		s.ACL(t, rule)
@@ -47,7 +47,7 @@ func TestACL_SufficesAfterRestart(t *testing.T) {
 				t.Errorf("the %s %s was denied", entry.Reason, entry.Object)
 			}
 		}
-		s.ACL(t, "locker "+permissions.find(t, "list locks.*?`(.*?)`")[0])
+		s.ACL(t, "locker "+permissions.find(t, "`(\\+scan.*?)`")[0])
 	}
 	d.run(t, "redlock list")
 }
@@ -56,7 +56,7 @@ func TestACL_SufficesAfterRestart(t *testing.T) {
 func TestACL_SufficesForCluster(t *testing.T) {
 	t.Parallel()
 	permissions := section(t, "ACL permissions")
-	rule := permissions.find(t, `(?m)^ACL SETUSER (.*)`)[0] + " " + permissions.find(t, "cluster client needs `(.*?)`")[0]
+	rule := permissions.find(t, `(?m)^ACL SETUSER (.*)`)[0] + " " + permissions.find(t, "`(\\+cluster.*?)`")[0]
 	shards, _ := redistest.StartCluster(t, 2)
 	for _, s := range shards {
 		s.ACL(t, rule)

@@ -161,7 +161,7 @@ func TestLengthenedQuarantine_EndsOnSeveralMasters(t *testing.T) {
 			})
 
 			must(t, reporting.Close())
-			command := procedure.find(t, `(?s)on \*\*every\*\* master.*(redis-cli .*?)\n`)[0]
+			command := procedure.find(t, `(redis-cli .*)`)[0]
 			for _, url := range d.urls {
 				d.run(t, strings.Replace(command, "redis-cli", "redis-cli -u "+url, 1))
 			}

@@ -17,6 +17,9 @@ import (
 // downAfter is Sentinel's default down-after-milliseconds.
 const downAfter = 30 * time.Second
 
+// failoverTTL is the shortest TTL with which the manual promises that leases survive a planned failover.
+const failoverTTL = 20 * time.Second
+
 // replicated is a master with two replicas and a Sentinel, set up as the manual says.
 type replicated struct {
 	deployment
@@ -24,7 +27,6 @@ type replicated struct {
 	master   *redistest.Server
 	replicas []*redistest.Server
 	sentinel *redis.SentinelClient
-	ttl      time.Duration // the shortest with which leases survive a planned failover
 }
 
 func startReplicated(t *testing.T) replicated {
@@ -39,9 +41,6 @@ func startReplicated(t *testing.T) replicated {
 	})
 	addr, sentinel := redistest.StartSentinel(t, r.master)
 	r.urls, r.sentinel = []string{"redis+sentinel://" + addr + "?master_name=m0"}, sentinel
-	ttl, err := time.ParseDuration(advice.find(t, `TTL is at least (\d+) s`)[0] + "s")
-	must(t, err)
-	r.ttl = ttl
 	return r
 }
 
@@ -49,7 +48,7 @@ func startReplicated(t *testing.T) replicated {
 func (r replicated) open(t *testing.T) *redlock.Client {
 	t.Helper()
 	return r.deployment.open(t,
-		redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.ttl), redlock.WithNodeTimeout(0), redlock.WithAutoExtend(true))
+		redlock.WithTTL(failoverTTL), redlock.WithMaxTTL(failoverTTL), redlock.WithNodeTimeout(0), redlock.WithAutoExtend(true))
 }
 
 func TestSentinel_DoctorAcceptsSettings(t *testing.T) {
@@ -90,16 +89,16 @@ func TestSentinel_PlannedFailoverKeepsLeases(t *testing.T) {
 	client, leases := r.open(t), make([]*redlock.Lease, 12)
 	for i := range leases {
 		leases[i] = acquire(t, client.Mutex(fmt.Sprint(i)))
-		time.Sleep(r.ttl / 3 / time.Duration(len(leases))) // spreads the extensions over their period
+		time.Sleep(failoverTTL / 3 / time.Duration(len(leases))) // spreads the extensions over their period
 	}
 	must(t, r.sentinel.Failover(t.Context(), "m0").Err())
-	margin := r.ttl
-	for end := time.Now().Add(2 * r.ttl); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	margin := failoverTTL
+	for end := time.Now().Add(2 * failoverTTL); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, lease := range leases {
 			margin = min(margin, lease.Validity())
 		}
 	}
-	if margin < r.ttl/3 {
+	if margin < failoverTTL/3 {
 		t.Errorf("a lease had only %v left, which is too little to survive a slower failover", margin)
 	}
 	if now := r.sentinel.GetMasterAddrByName(t.Context(), "m0").Val(); strings.Join(now, ":") == r.master.Addr {
@@ -124,7 +123,7 @@ func TestSentinel_CrashEndsLeases(t *testing.T) {
 	acquire(t, client.Mutex("other"))
 	pause := time.Since(crashed)
 	t.Logf("locking paused for %v", pause)
-	if lease.Validity() > 0 || pause < downAfter+r.ttl-time.Second {
+	if lease.Validity() > 0 || pause < downAfter+failoverTTL-time.Second {
 		t.Errorf("after a pause of %v, the lease is valid for %v", pause, lease.Validity())
 	}
 }

@@ -17,22 +17,11 @@ import (
 	"github.com/redquorum/locks/testing/fakelock"
 )
 
-func TestGroups(t *testing.T) {
-	t.Parallel()
-	for name, start := range map[string]func(*testing.T) database{
-		"PostgreSQL": startPostgres,
-		"MariaDB":    startMariaDB,
-		"SQLite":     func(*testing.T) database { return files() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d := start(t)
-			t.Run("CheckAll", func(t *testing.T) { testCheckAll(t, d.newStore(t).guard) })
-			t.Run("TxAll is atomic", func(t *testing.T) { testTxAllIsAtomic(t, d.newStore(t)) })
-			t.Run("TxAll takes any order", func(t *testing.T) { testTxAllTakesAnyOrder(t, d.newStore(t)) })
-			t.Run("late write", func(t *testing.T) { testLateWriteOfGroup(t, d.newStore(t)) })
-		})
-	}
+func testGroups(t *testing.T, d database) {
+	t.Run("CheckAll", func(t *testing.T) { testCheckAll(t, d.newStore(t).guard) })
+	t.Run("TxAll is atomic", func(t *testing.T) { testTxAllIsAtomic(t, d.newStore(t)) })
+	t.Run("TxAll takes any order", func(t *testing.T) { testTxAllTakesAnyOrder(t, d.newStore(t)) })
+	t.Run("late write", func(t *testing.T) { testLateWriteOfGroup(t, d.newStore(t)) })
 }
 
 func testCheckAll(t *testing.T, guard *fencing.SQLGuard) {

@@ -20,6 +20,7 @@ func TestPostgreSQL(t *testing.T) {
 		"other libraries may begin the transaction":              otherLibraries,
 		"GORM fails without a panic if it cannot prepare":        unpreparedByGORM,
 		"a role need not create tables":                          restrictedRole,
+		"the last piece is sold once":                            lastPiece,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -35,6 +35,7 @@ func testDatabase(t *testing.T, d database) {
 		"a process that was paused cannot write any more":       pausedWriter,
 		"a table that cannot guard is refused":                  defectiveTables,
 		"a table from a migration is accepted":                  migratedTables,
+		"all names of a group are checked":                      testGroups,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -17,9 +17,7 @@ import (
 
 // A seller looks at the stock, and is paused past the end of its lease. It goes on after the next seller has looked
 // too. The last piece must not be sold twice.
-func TestTheLastPieceIsSoldOnce(t *testing.T) {
-	t.Parallel()
-	d := startPostgres(t)
+func lastPiece(t *testing.T, d database) {
 	for how, answers := range map[string][2]string{
 		"WithFence": {"stale", "sold"},
 		"Tx":        {"sold", "sold out"}, // the next seller looks again, in the transaction in which it sells

@@ -1,0 +1,45 @@
+package httplock_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/redquorum/locks/redlock"
+	"github.com/redquorum/locks/redlock/httplock"
+)
+
+// uploadTo returns a handler that copies the request's body to dst, and stops reading if the lease is lost.
+func uploadTo(dst io.Writer) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		interrupted := make(chan struct{})
+		stop := context.AfterFunc(r.Context(), func() {
+			defer close(interrupted)
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // each wrapper of w needs an Unwrap method
+		})
+		_, err := io.Copy(dst, r.Body)
+		if !stop() {
+			<-interrupted // w must not be used after the handler has returned
+			return        // after a lost lease, the middleware responds with 503
+		}
+		if err != nil {
+			http.Error(w, "the upload has failed", http.StatusInternalServerError)
+		}
+	}
+}
+
+// A stalled upload ends when its lease is lost, so data that arrives later is not written.
+func ExampleMiddleware_upload() {
+	client, err := redlock.OpenEnv()
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+
+	lockReport := httplock.Middleware(func(*http.Request) redlock.Locker { return client.Mutex("report") })
+	mux := http.NewServeMux()
+	mux.Handle("PUT /report", lockReport(uploadTo(os.Stdout)))
+	_ = http.ListenAndServe("localhost:8080", mux)
+}

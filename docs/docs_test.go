@@ -247,8 +247,15 @@ func anchors(text string) (found []string) {
 	return found
 }
 
+// releasedLinks are the targets that the messages and doc comments of releases name, so they must keep working.
+const releasedLinks = `[](algorithm.md) [](fencing.md) [](guarantees.md) [](observability.md) [](testing.md)
+	[](operations.md#acl-permissions) [](operations.md#choosing-withmaxttl) [](operations.md#ending-a-lengthened-quarantine)
+	[](operations.md#kubernetes) [](operations.md#the-environment) [](recipes.md#lock-across-a-pipeline)
+	[](upgrading.md#clearing-a-quarantine-of-hours)`
+
 func TestLinks_Resolve(t *testing.T) {
 	pages, partial := files(t, ".md"), lacksNestedModules(t)
+	pages[filepath.Join(root, "docs", "releasedLinks")] = releasedLinks
 	for page, text := range pages {
 		for _, l := range link.FindAllStringSubmatch(span.ReplaceAllString(prose(text), ""), -1) {
 			path, anchor, _ := strings.Cut(l[1], "#")

@@ -49,7 +49,7 @@ func TestModel_PageMatchesCode(t *testing.T) {
 		}
 	}
 	engine, mutants := readAll(t, "internal/quorum/*.go"), readAll(t, "internal/testsupport/mutants/*.go")
-	for _, section := range ruleSection.FindAllStringSubmatch(readAll(t, "docs/model.md"), -1) {
+	for _, section := range ruleSection.FindAllStringSubmatch(readAll(t, "docs/design/model.md"), -1) {
 		model := readAll(t, "spec/"+section[1]+".pml")
 		for _, row := range slices.Collect(strings.Lines(section[2]))[2:] {
 			cells := strings.Split(row, "|")
@@ -75,7 +75,7 @@ func TestModel_PageMatchesCode(t *testing.T) {
 }
 
 func TestModel_PageListsFaultsThatBreakIt(t *testing.T) {
-	page := readAll(t, "docs/model.md")
+	page := readAll(t, "docs/design/model.md")
 	for _, c := range ruleCase.FindAllStringSubmatch(readAll(t, "spec/run"), -1) {
 		if fault := strings.Fields(c[0])[4]; c[2] == "NONE" && !strings.Contains(page, "| `"+fault+"` |") {
 			t.Errorf("%s fails with all rules on, but the page does not list it", fault)
@@ -84,13 +84,8 @@ func TestModel_PageListsFaultsThatBreakIt(t *testing.T) {
 }
 
 func TestModel_CitedLimitsExist(t *testing.T) {
-	var limits string
-	for _, page := range []string{"docs/guarantees.md", "docs/algorithm.md"} {
-		_, section, _ := strings.Cut(readAll(t, page), "\n## Limits\n")
-		section, _, _ = strings.Cut(section, "\n## ")
-		limits += section
-	}
-	citing := readAll(t, "internal/testsupport/simtest/*.go") + readAll(t, "docs/model.md")
+	_, limits, _ := strings.Cut(readAll(t, "docs/guarantees.md"), "\n## Limits\n")
+	citing := readAll(t, "internal/testsupport/simtest/*.go") + readAll(t, "docs/design/model.md")
 	for _, c := range citedLimit.FindAllStringSubmatch(citing, -1) {
 		if !strings.Contains(limits, "**"+c[1]) {
 			t.Errorf("the manual has no limit %q", c[1])

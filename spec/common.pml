@@ -1,5 +1,5 @@
 /*
- * Definitions that all models use. docs/model.md explains how to run them, and how to read Promela.
+ * Definitions that all models use. docs/design/model.md explains how to run them.
  *
  * ./run defines these for each case:
  *

@@ -1,5 +1,5 @@
 /*
- * The restart guard: mutual exclusion (I1) on three masters that lose data. See "Restart guard" in docs/algorithm.md.
+ * The restart guard: mutual exclusion (I1) on three masters that lose data. See "Restart guard" in docs/design/algorithm.md.
  *
  * The first violation of I1 is always an acquire that wins while another lease is valid. Two clients therefore suffice:
  * the holder acquires, extends, repairs and releases, and the rival only acquires.

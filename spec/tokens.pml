@@ -1,5 +1,5 @@
 /*
- * Fencing tokens (I3) on three masters that lose data. See "Fencing tokens" in docs/algorithm.md.
+ * Fencing tokens (I3) on three masters that lose data. See "Fencing tokens" in docs/design/algorithm.md.
  *
  * Two clients make one attempt each. Requests arrive as in guard.pml, whose rules this model takes for granted. Tokens
  * depend on clocks, so it has one, which ticks every half second.

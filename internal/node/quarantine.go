@@ -17,7 +17,7 @@ import (
 const MaxRoundSpan = time.Second
 
 // RestartGuard quarantines masters that may have lost locks, so that they grant no new ones. See "Restart guard" in
-// docs/algorithm.md. A nil RestartGuard is disabled. It is safe for concurrent use.
+// docs/design/algorithm.md. A nil RestartGuard is disabled. It is safe for concurrent use.
 type RestartGuard struct {
 	Record, Horizon, DetectedAt string // keys of a master's restart state: see quarantine.lua and horizon.lua
 	Index, Released, Copying    string // keys for long locks: see long/index.lua and long/copy.lua

@@ -42,7 +42,7 @@ func (f forwarder) Reply(c *node.Call) {
 }
 
 // BenchmarkFanOut compares counting votes on the nodes' goroutines with an errgroup that starts a goroutine for each
-// call. See "Fan-out" in docs/algorithm.md.
+// call. See "Fan-out" in docs/design/algorithm.md.
 func BenchmarkFanOut(b *testing.B) {
 	for _, n := range []int{3, 5} {
 		nodes := make([]node.Node, n)

@@ -15,7 +15,7 @@ import (
 )
 
 // router distributes the calls of a cluster over its shards, by the slot map of go-redis. Each shard has its own queue,
-// so that an unresponsive one delays only its own keys. See "Clusters" in docs/algorithm.md.
+// so that an unresponsive one delays only its own keys. See "Clusters" in docs/design/algorithm.md.
 type router struct {
 	node     *Node
 	cluster  clusterClient

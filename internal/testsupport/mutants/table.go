@@ -5,7 +5,7 @@ import "slices"
 // mutants lists all mutants. Each name starts with its topic, so that -only can select a topic.
 //
 // A mutant breaks safety, order or progress, causes a leak, or raises a false alarm. Error texts and tuning have none,
-// as they change often and would outdate it. docs/model.md names a mutant for each rule of the models.
+// as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(lockMutants, restartMutants, waitMutants, overloadMutants, transportMutants)
 
 // Directories, relative to the module root.

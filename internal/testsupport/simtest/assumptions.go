@@ -8,8 +8,8 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// This file detects where a schedule violates an assumption of docs/guarantees.md or reaches a limit of that page or
-// docs/algorithm.md, so that the checks can exempt the affected leases and nothing else.
+// This file detects where a schedule violates an assumption of docs/guarantees.md or reaches a limit of that page,
+// so that the checks can exempt the affected leases and nothing else.
 
 // markUnprotected marks the leases that lose their protection when a client resolves a quarantine. The caller holds mu.
 func (h *History) markUnprotected(l *link, seen node.Record, m *node.RestartState) {

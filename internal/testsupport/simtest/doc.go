@@ -4,7 +4,7 @@
 // [Generate] turns a seed into a [Plan]: the callers' tasks, the options and clocks, and the faults of masters, links
 // and clients. The seed also fixes the delay and loss of each message. [Run] executes the plan in virtual time and
 // returns a [History] with any violations. The checks exempt only what violates an assumption of docs/guarantees.md
-// or reaches a limit of that page or docs/algorithm.md; see assumptions.go.
+// or reaches a limit of that page; see assumptions.go.
 //
 // Clients are built as in production, so those with one or two guarded masters check them while idle. Half of the plans
 // also use the roster, and one in 40 overloads its masters.

@@ -23,7 +23,7 @@ kind: PodDisruptionBudget
 metadata:
   name: redlock
 spec:
-  maxUnavailable: 1 # a drain evicts a ready master only while both others are ready
+  maxUnavailable: 1 # a drain evicts a ready master only while both others are ready; it ignores minReadySeconds
   selector:
     matchLabels: {app: redlock}
 ---
@@ -61,6 +61,8 @@ spec:
           image: redis:7
           workingDir: /data
           command: [redis-server]
+          # 256 MB hold about 200,000 new lock names a day. Beyond that, all masters fill together and refuse new locks:
+          # see "Memory" in docs/operations.md.
           args: [--requirepass, $(REDISCLI_AUTH), --appendonly, "yes",
                  --maxmemory, 256mb, --maxmemory-policy, noeviction]
           env:

@@ -27,7 +27,9 @@ type Options struct {
 
 // RegisterFlags adds the flags of o to cmd.
 func (o *Options) RegisterFlags(cmd *cobra.Command) {
-	o.RegisterHolderFlags(cmd)
+	o.Config.RegisterFlags(cmd)
+	o.RegisterMaxTTL(cmd)
+	o.TTL = cli.DefaultTTL
 	f := cmd.Flags()
 	f.Var(durationflag.New(&o.wait, 0), "wait",
 		"timeout for acquiring the lock; 0 waits only for a quarantine, not for other holders (default: no limit)")

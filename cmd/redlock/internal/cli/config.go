@@ -61,10 +61,8 @@ func (c *Config) RegisterFlags(cmd *cobra.Command) {
 	}
 }
 
-// RegisterHolderFlags is RegisterFlags for a subcommand that holds a lock, and so takes part in the restart guard.
-func (c *Config) RegisterHolderFlags(cmd *cobra.Command) {
-	c.RegisterFlags(cmd)
-	c.TTL = DefaultTTL
+// RegisterMaxTTL adds --max-ttl to a subcommand that can start or end a quarantine. Call it after RegisterFlags.
+func (c *Config) RegisterMaxTTL(cmd *cobra.Command) {
 	cmd.Flags().Var(durationflag.New(&c.MaxTTL, c.MaxTTL), "max-ttl",
 		"longest TTL that a quarantine waits out; use the same value in all clients")
 	DisableFileCompletion(cmd, "max-ttl")

@@ -58,11 +58,10 @@ func Command() *cobra.Command {
 		},
 	}
 	o.RegisterFlags(cmd)
+	o.RegisterMaxTTL(cmd)
 	f := cmd.Flags()
 	f.Var(durationflag.New(&o.wait, 0), "wait", "skip the checks and wait up to this long for all masters to vote")
-	f.Var(durationflag.New(&o.MaxTTL, o.MaxTTL), "max-ttl",
-		"quarantine of a restarted master if the other masters cannot determine it")
-	cli.DisableFileCompletion(cmd, "wait", "max-ttl")
+	cli.DisableFileCompletion(cmd, "wait")
 	return cmd
 }
 

@@ -21,7 +21,9 @@ type handleOptions struct {
 }
 
 func (o *handleOptions) registerFlags(cmd *cobra.Command) {
-	o.RegisterHolderFlags(cmd)
+	o.RegisterFlags(cmd)
+	o.RegisterMaxTTL(cmd)
+	o.TTL = cli.DefaultTTL
 	cmd.Flags().StringVar(&o.handle, "handle", "", "the `HANDLE` from redlock lock or Lease.Detach (required)")
 	cmd.Flags().BoolVarP(&o.quiet, "quiet", "q", false, "omit advice, and the message for exit code 124")
 	cli.DisableFileCompletion(cmd, "handle")

@@ -125,7 +125,7 @@ func TestVerifyEachHost_ClusterFailover(t *testing.T) {
 			awaitOwner := func(owner *redistest.Server) {
 				for _, s := range members {
 					redistest.Eventually(t, s.Addr+" knows the owner of the slots", func() bool {
-						slots := s.DB.ClusterSlots(t.Context()).Val()
+						slots := s.DB.ClusterSlots(t.Context()).Val() //nolint:staticcheck // clients use it too
 						return len(slots) == 1 && slots[0].Nodes[0].ID == owner.DB.ClusterMyID(t.Context()).Val() &&
 							strings.Contains(s.DB.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 					})

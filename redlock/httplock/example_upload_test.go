@@ -26,7 +26,9 @@ func uploadTo(dst io.Writer) http.HandlerFunc {
 		}
 		if err != nil {
 			http.Error(w, "the upload has failed", http.StatusInternalServerError)
+			return
 		}
+		w.WriteHeader(http.StatusNoContent)
 	}
 }
 

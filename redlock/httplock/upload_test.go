@@ -26,13 +26,13 @@ func (f onWrite) Write(p []byte) (int, error) {
 
 func TestUploadExample_StopsReadingAfterLoss(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
-		for _, want := range []int{http.StatusOK, http.StatusServiceUnavailable} {
+		for _, want := range []int{http.StatusNoContent, http.StatusServiceUnavailable} {
 			t.Run(fmt.Sprint("HTTP/2 ", http2, ", ", want), func(t *testing.T) {
 				fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second)))
 				body, sender := io.Pipe()
 				defer sender.Close()
 				afterFirstPart := func() { fake.Lose("report") }
-				if want == http.StatusOK {
+				if want == http.StatusNoContent {
 					afterFirstPart = func() { sender.Close() }
 				}
 				lock := httplock.Middleware(func(*http.Request) redlock.Locker { return fake.Client().Mutex("report") },

@@ -31,11 +31,15 @@ type NewLocker func(*redlock.Client, ...redlock.Option) redlock.Locker
 func (o *Options) UntilSignal(ctx context.Context, signals <-chan os.Signal, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- step(ctx) }()
+	var stepErr error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		stepErr = step(ctx)
+	}()
 	select {
-	case err := <-done:
-		return err
+	case <-done:
+		return stepErr
 	case sig := <-signals:
 		cancel()
 		<-done

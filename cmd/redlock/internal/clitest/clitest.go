@@ -61,8 +61,8 @@ func Command(nodes []string, args ...string) *exec.Cmd {
 // Script prepares a shell that runs text in dir, and stops at the first failure. Its PATH begins with redlock and dir.
 func Script(dir string, nodes []string, text string) *exec.Cmd {
 	cmd := exec.Command("sh", "-ec", text)
-	cmd.Dir = dir
-	cmd.Env = append(Command(nodes).Env, "PATH="+programs+":"+dir+":"+os.Getenv("PATH"), "REDLOCK_NODE_TIMEOUT=3s")
+	cmd.Dir, cmd.Env = dir, Command(nodes).Env
+	cmd.Env = append(cmd.Env, "PATH="+programs+":"+dir+":"+os.Getenv("PATH"), "REDLOCK_NODE_TIMEOUT=3s")
 	return cmd
 }
 

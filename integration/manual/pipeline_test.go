@@ -105,6 +105,12 @@ var pipelineScenarios = map[string]func(b, rival *ciBuild){
 		b.job("lock", 0)
 		b.job("deploy", 0)
 	},
+	"a second attempt loses its handle": func(b, _ *ciBuild) {
+		b.job("unlock", 0)
+		b.run(b.t, "redlock lock --for 1h --label shop-"+b.id+" staging")
+		b.job("unlock", exitNotHeld)
+		b.job("lock", 0)
+	},
 	"rollout without a client": func(b, _ *ciBuild) {
 		for _, s := range b.masters {
 			s.Kill()

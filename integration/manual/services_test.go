@@ -73,6 +73,7 @@ type gitLab struct {
 	Variables map[string]string
 	Jobs      map[string]struct {
 		When, Script string
+		AfterScript  string `yaml:"after_script"`
 		Artifacts    struct{ Paths []string }
 	} `yaml:",inline"`
 }
@@ -87,6 +88,7 @@ func (p *gitLab) play(b *ciBuild, name, dir string) int {
 		must(b.t, os.WriteFile(filepath.Join(dir, path), []byte(content), 0o600))
 	}
 	label := strings.ReplaceAll(p.Variables["BUILD"], "$CI_PIPELINE_ID", b.id)
+	defer b.shell(dir, p.Jobs[name].AfterScript, []string{"BUILD=" + label})
 	if code := b.shell(dir, p.Jobs[name].Script, []string{"BUILD=" + label}); code != 0 {
 		return code
 	}

@@ -15,52 +15,52 @@ import (
 
 const (
 	// repairTime is how long redlock lock tries to store its lock on a master. One that has just restarted needs a second.
-	repairTime     = 2 * time.Second
-	repairInterval = 20 * time.Millisecond
+	repairTime    = 2 * time.Second
+	retryInterval = 20 * time.Millisecond
 )
 
 // detach extends the lease of h to --for, and returns its handle. No client stays open to repair or copy the lock, so it
 // warns of masters that lack it or would forget it.
 func (o *lockOptions) detach(ctx context.Context, client *redlock.Client, lease *redlock.Lease, h *hold) (string, error) {
+	if err := lease.Extend(ctx, o.duration); err != nil {
+		return "", err
+	}
 	var probe sync.WaitGroup // concurrent, so that a hung master costs only one node timeout
 	if o.duration > o.MaxTTL && !o.Quiet {
 		probe.Go(func() { o.warnIfVolatile(ctx, client) })
 	}
-	lacking, err := o.extendEverywhere(ctx, lease, h)
+	lacking := o.repair(ctx, lease, h)
 	probe.Wait()
-	if err != nil {
-		return "", err
-	}
 	for _, n := range lacking {
-		if !o.Quiet {
+		if !o.Quiet && ctx.Err() == nil {
 			cli.PrintWarning(o.Stderr, "%s has not stored the lock, so fewer masters may fail: run redlock doctor", n.Node)
 		}
 	}
 	return lease.Detach(ctx)
 }
 
-// extendEverywhere repeats the extension, which also repairs, until every master that answers has the lock. If it gives
-// up, it returns the others, which may be full or have missed an earlier unlock.
-func (o *lockOptions) extendEverywhere(ctx context.Context, lease *redlock.Lease, h *hold) ([]redlock.NodeStatus, error) {
-	for start, limit := time.Now(), repairTime; ; await.Sleep(repairInterval, ctx.Done(), nil) {
-		elapsed := time.Since(start)
-		attempt, cancel := context.WithTimeout(ctx, o.TTL) // in an outage, Extend would retry for all of --for
-		err := lease.Extend(attempt, o.duration)
-		cancel()
-		if err != nil {
-			return nil, err
-		}
-		status, err := h.mutex.Inspect(ctx)
-		if status == nil { // an outage is no failure now: the lock is held, and could not be released
-			return nil, err
+// repair repeats the extension until every master that answers has the lock. If it gives up, it returns the others,
+// which may be full or have missed an earlier unlock. An outage is no error: the lock could not be released, so the
+// caller needs its handle.
+func (o *lockOptions) repair(ctx context.Context, lease *redlock.Lease, h *hold) []redlock.NodeStatus {
+	start, limit := time.Now(), repairTime
+	for isLast := false; ; {
+		status, _ := h.mutex.Inspect(ctx)
+		if status == nil { // ctx is done
+			return nil
 		}
 		lacking := slices.DeleteFunc(status.Nodes, h.mayBeOn)
+		if len(lacking) == 0 || isLast {
+			return lacking
+		}
 		if slices.ContainsFunc(lacking, hasRivalAttempt) {
 			limit = repairTime + cli.DefaultTTL
 		}
-		if len(lacking) == 0 || elapsed > limit {
-			return lacking, nil
-		}
+		await.Sleep(retryInterval, ctx.Done(), nil)
+		isOverdue := time.Since(start) > limit
+		attempt, cancel := context.WithTimeout(ctx, o.TTL) // in an outage, Extend would retry for all of --for
+		isLast = lease.Extend(attempt, o.duration) != nil || isOverdue
+		cancel()
 	}
 }
 
@@ -71,7 +71,7 @@ func hasRivalAttempt(n redlock.NodeStatus) bool {
 
 func (o *lockOptions) warnIfVolatile(ctx context.Context, client *redlock.Client) {
 	var volatile []string
-	nodes, _, _ := bridge.Redlock.Probe(ctx, client) // the extension reports an outage
+	nodes, _, _ := bridge.Redlock.Probe(ctx, client) // a master that does not reply reports nothing
 	for _, n := range nodes {
 		if cli.IsVolatile(n) {
 			volatile = append(volatile, n.Node)

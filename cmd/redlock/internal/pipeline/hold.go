@@ -31,7 +31,7 @@ func (h *hold) isHolder(holder redlock.Holder) bool { return holder.ID == h.id }
 // mayBeOn reports whether a master has the hold, or has not replied.
 func (h *hold) mayBeOn(n redlock.NodeStatus) bool { return n.Err != nil || h.timeLeftOn(n) > 0 }
 
-// release frees what is left of a detached hold. It prefers Resume, whose mark keeps restarted masters from copying the
+// release frees what is left of the hold. It prefers Resume, whose mark keeps restarted masters from copying the
 // lock back from one that is down now. But Resume needs a majority that has the lock, and is neither full nor quarantined.
 func (h *hold) release(ctx context.Context) error {
 	if lease, err := h.mutex.Resume(ctx, h.handle); err == nil {

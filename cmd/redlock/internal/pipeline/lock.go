@@ -90,7 +90,7 @@ func (o *lockOptions) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer func() { cli.PrintError(o.Stderr, client.Close()) }() // releases the lease, unless it was detached
+	defer func() { _ = client.Close() }()
 
 	var lease *redlock.Lease
 	h := &hold{mutex: client.Mutex(o.Names[0])}
@@ -107,10 +107,22 @@ func (o *lockOptions) run(ctx context.Context, out io.Writer) error {
 	if err == nil {
 		err = o.print(out, lockJSON{h.handle, h.id, int64(lease.Token())})
 	}
-	if err != nil && h.handle != "" {
-		cli.PrintError(o.Stderr, h.release(ctx))
+	if err != nil && lease != nil {
+		_ = lease.Release(ctx) // does nothing once the lease is detached or lost
+		o.abandon(ctx, h)
 	}
 	return err
+}
+
+// abandon frees a lock whose handle nobody will get. It may last for all of --for, so a short outage is waited out.
+func (o *lockOptions) abandon(ctx context.Context, h *hold) {
+	for start := time.Now(); h.release(ctx) != nil; <-time.After(retryInterval) {
+		if time.Since(start) > o.TTL {
+			cli.PrintWarning(o.Stderr, "the lock may stay for %v: when the masters are back, run redlock release --holder %s -- %s",
+				o.duration, h.id, cli.ShellQuote(o.Names[0]))
+			return
+		}
+	}
 }
 
 func (o *lockOptions) locker(client *redlock.Client, opts ...redlock.Option) redlock.Locker {

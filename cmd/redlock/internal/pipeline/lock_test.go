@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -110,12 +111,43 @@ func TestLock_NamesMasterThatKeepsAnotherLock(t *testing.T) {
 	s.Start("lock", "--for", "1h", "qa").Expect(0, 1, s.masters[2].Addr+" has not stored the lock")
 }
 
+// startRepairing starts redlock lock, and returns while a rival's attempt on the last master delays the handle.
+func (s *site) startRepairing() *clitest.Process {
+	s.do("set lock:qa rival ex 10", 2)
+	s.do("config resetstat", 2)
+	r := s.Start("lock", "--for", "1h", "qa")
+	redistest.Eventually(s.t, "the repair is repeated", func() bool { return s.ttl(0) > time.Minute && s.masters[2].Calls("evalsha") > 10 })
+	return r
+}
+
+func TestLock_PrintsHandleDespiteLateOutage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3)
+	r := s.startRepairing()
+	s.do(deny, 0, 1)
+	r.ExpectText(0, "")
+	s.do(allow, 0, 1)
+	s.use("unlock", r.Stdout.String(), 0, "")
+}
+
+func TestLock_SaysHowToReleaseAfterSignalInOutage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3)
+	r := s.startRepairing()
+	s.do(deny, 0, 1)
+	_ = r.Cmd.Process.Signal(syscall.SIGTERM)
+	r.ExpectText(supervise.ExitSignal+int(syscall.SIGTERM), "the lock may stay for 1h")
+	s.do(allow, 0, 1)
+	advice := regexp.MustCompile(`redlock release .*`).FindString(r.Stderr.String())
+	release := clitest.Script(t.TempDir(), redistest.URLs(s.masters), strings.Replace(advice, "release", "release --yes", 1))
+	locktest.WantErr(t, release.Run(), nil)
+	clitest.AwaitFree(t, s.masters[:2], "qa")
+}
+
 func TestLock_SignalLeavesNoLock(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
-	s.do("set lock:qa rival ex 10", 2) // delays the handle
-	r := s.Start("lock", "--for", "1h", "qa")
-	redistest.Eventually(t, "the lock is extended", func() bool { return s.ttl(0) > time.Minute })
+	r := s.startRepairing()
 	_ = r.Cmd.Process.Signal(syscall.SIGTERM)
 	r.Expect(supervise.ExitSignal+int(syscall.SIGTERM), 1, "terminated")
 	clitest.AwaitFree(t, s.masters[:2], "qa")

@@ -90,6 +90,17 @@ func SupportsGuard(h redlock.NodeHealth) bool { return h.ID != "" && !h.Slotted 
 // IsVolatile reports whether a master says that it writes no append-only file.
 func IsVolatile(h redlock.NodeHealth) bool { return h.ID != "" && !h.AppendOnly }
 
+// VolatileMasters returns the names of the masters for which [IsVolatile] is true.
+func VolatileMasters(nodes []redlock.NodeHealth) []string {
+	var names []string
+	for _, h := range nodes {
+		if IsVolatile(h) {
+			names = append(names, h.Node)
+		}
+	}
+	return names
+}
+
 // EnablePersistence is the remedy for such a master. Without CONFIG REWRITE, a restart loses the setting and the locks.
 const EnablePersistence = "CONFIG SET appendonly yes and CONFIG REWRITE"
 

@@ -33,7 +33,7 @@ func (o *lockOptions) detach(ctx context.Context, client *redlock.Client, lease 
 	probe.Wait()
 	for _, n := range lacking {
 		if !o.Quiet && ctx.Err() == nil {
-			cli.PrintWarning(o.Stderr, "%s has not stored the lock, so fewer masters may fail: run redlock doctor", n.Node)
+			cli.PrintWarning(o.Stderr, "%s has not stored the lock, which reduces fault tolerance: run redlock doctor", n.Node)
 		}
 	}
 	return lease.Detach(ctx)
@@ -70,14 +70,8 @@ func hasRivalAttempt(n redlock.NodeStatus) bool {
 }
 
 func (o *lockOptions) warnIfVolatile(ctx context.Context, client *redlock.Client) {
-	var volatile []string
 	nodes, _, _ := bridge.Redlock.Probe(ctx, client) // a master that does not reply reports nothing
-	for _, n := range nodes {
-		if cli.IsVolatile(n) {
-			volatile = append(volatile, n.Node)
-		}
-	}
-	if len(volatile) > 0 {
+	if volatile := cli.VolatileMasters(nodes); len(volatile) > 0 {
 		cli.PrintWarning(o.Stderr, "no persistence on %s, so restarts can give this lock two holders: run %s",
 			strings.Join(volatile, ", "), cli.EnablePersistence)
 	}

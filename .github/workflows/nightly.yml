@@ -30,7 +30,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 240 # mutants takes longest: about 100 on two cores
+    timeout-minutes: 240 # mutants takes longest
     steps:
       - uses: actions/checkout@v5
         with:

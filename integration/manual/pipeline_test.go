@@ -20,11 +20,13 @@ const (
 type ciBuild struct {
 	deployment
 
-	t       *testing.T
-	service service
-	masters []*redistest.Server
-	id      string
-	stored  map[string]string // outputs or artifacts
+	t        *testing.T
+	service  service
+	masters  []*redistest.Server
+	id       string
+	stored   map[string]string // outputs or artifacts
+	printed  string            // by all steps
+	canceled bool              // a signal has ended the last job
 
 	lockDir      string // the workspace of the runner for the first job, which builds share
 	deploy       string // replaces ./deploy.sh
@@ -48,6 +50,7 @@ func (b *ciBuild) shell(dir, script string, env []string) int {
 	}
 	_ = cmd.Wait()
 	b.t.Logf("%s\n%s", script, &output)
+	b.printed += output.String()
 	return cmd.ProcessState.ExitCode()
 }
 
@@ -55,24 +58,45 @@ func (b *ciBuild) shell(dir, script string, env []string) int {
 func (b *ciBuild) job(name string, want int) {
 	b.t.Helper()
 	dir := b.t.TempDir()
-	if name == "lock" {
+	if name == "lock" && !b.service.cleansWorkspace() {
 		dir = b.lockDir
 	}
 	if code := b.service.play(b, name, dir); code != want {
 		b.t.Fatalf("build %s, job %s: exit code %d, want %d", b.id, name, code, want)
 	}
+	b.canceled = want == exitBySignal
 }
 
-// Each scenario begins when b has the lock, and is followed by its job unlock.
+// finish runs the job unlock or, if the service skips it, the manual's remedy.
+func (b *ciBuild) finish() {
+	b.t.Helper()
+	if !b.canceled || !b.service.stopsAtCancel() {
+		b.job("unlock", 0)
+		return
+	}
+	release := page(b.t, "docs/recipes.md").find(b.t, "`(redlock release [^`\n]*staging)`")[0]
+	_, question := b.try(b.t, release) // without a terminal, it only names the holder
+	if strings.HasPrefix(string(question), "shop-"+b.id+" holds") {
+		b.run(b.t, release+" --yes")
+	}
+}
+
+// Each scenario begins when b has the lock, and is followed by b.finish.
 var pipelineScenarios = map[string]func(b, rival *ciBuild){
-	"success": func(b, _ *ciBuild) { b.job("deploy", 0) },
+	"success": func(b, _ *ciBuild) {
+		b.job("deploy", 0)
+		if b.printed != "" {
+			b.t.Errorf("a healthy build prints:\n%s", b.printed)
+		}
+	},
 	"failed job": func(b, _ *ciBuild) {
 		b.deploy = "false"
 		b.job("deploy", 1)
 	},
-	"canceled job": func(b, _ *ciBuild) {
+	"canceled job": func(b, rival *ciBuild) {
 		b.deploy = "kill -TERM $$"
 		b.job("deploy", exitBySignal)
+		rival.job("lock", exitHeld)
 	},
 	"failed lock": func(b, rival *ciBuild) {
 		rival.job("lock", exitHeld)
@@ -83,12 +107,18 @@ var pipelineScenarios = map[string]func(b, rival *ciBuild){
 		rival.cancelWaiter = true
 		rival.job("lock", exitBySignal)
 		rival.cancelWaiter = false
-		rival.job("unlock", 0)
+		rival.finish()
+		b.job("deploy", 0)
 		for _, s := range b.masters {
 			redistest.Eventually(b.t, "nobody waits", func() bool { return len(s.Keys("*:line")) == 0 })
 		}
 	},
 	"repeated lock": func(b, _ *ciBuild) {
+		if b.service.cleansWorkspace() { // the handle is lost, and the remedy is a new pipeline
+			b.job("lock", exitHeld)
+			b.finish()
+			b.id = "18"
+		}
 		b.job("lock", 0)
 		b.job("deploy", 0)
 	},
@@ -142,7 +172,7 @@ func TestPipeline_Recipe(t *testing.T) {
 
 				b.job("lock", 0)
 				scenario(&b, &rival)
-				b.job("unlock", 0)
+				b.finish()
 				rival.job("lock", 0)
 			})
 		}

@@ -17,6 +17,10 @@ type service interface {
 	play(b *ciBuild, job, dir string) int
 	// runsAlways reports whether a job runs after an earlier one has failed.
 	runsAlways(job string) bool
+	// stopsAtCancel reports whether even such a job is skipped after a canceled one.
+	stopsAtCancel() bool
+	// cleansWorkspace reports whether a job loses the files that an earlier one has left on its runner.
+	cleansWorkspace() bool
 }
 
 func services(t *testing.T) map[string]service {
@@ -40,6 +44,8 @@ type gitHub struct {
 var expression = regexp.MustCompile(`\$\{\{ \S+ }}`)
 
 func (w *gitHub) runsAlways(job string) bool { return w.Jobs[job].If == "always()" }
+func (*gitHub) stopsAtCancel() bool          { return false }
+func (*gitHub) cleansWorkspace() bool        { return false }
 
 func (w *gitHub) play(b *ciBuild, name, dir string) (code int) {
 	b.stored["github.run_id"] = b.id
@@ -79,6 +85,8 @@ type gitLab struct {
 }
 
 func (p *gitLab) runsAlways(job string) bool { return p.Jobs[job].When == "always" }
+func (*gitLab) stopsAtCancel() bool          { return true }
+func (*gitLab) cleansWorkspace() bool        { return true }
 
 func (p *gitLab) play(b *ciBuild, name, dir string) int {
 	if name == p.Stages[0] { // a retry replaces the artifacts

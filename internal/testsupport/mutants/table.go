@@ -15,6 +15,7 @@ const (
 	lua       = "internal/node/script/lua/"
 	memnode   = "internal/node/memnode/"
 	patience  = "internal/patience/"
+	pipeline  = "cmd/redlock/internal/pipeline/"
 	quorum    = "internal/quorum/"
 	redisnode = "internal/node/redisnode/"
 	redlock   = "redlock/"

@@ -39,29 +39,33 @@ func (o *lockOptions) detach(ctx context.Context, client *redlock.Client, lease 
 	return lease.Detach(ctx)
 }
 
-// repair repeats the extension until every master that answers has the lock. If it gives up, it returns the others,
-// which may be full or have missed an earlier unlock. An outage is no error: the lock could not be released, so the
-// caller needs its handle.
+// repair repeats the extension until every master that answers has the lock. If it gives up, it returns the masters that
+// still lack the lock, which may be full or have missed an earlier unlock. An outage is no error: the lock could not be
+// released, so the caller needs its handle.
 func (o *lockOptions) repair(ctx context.Context, lease *redlock.Lease, h *hold) []redlock.NodeStatus {
 	start, limit := time.Now(), repairTime
-	for isLast := false; ; {
-		status, _ := h.mutex.Inspect(ctx)
-		if status == nil { // ctx is done
+	for {
+		lacking := h.lackingMasters(ctx)
+		if len(lacking) == 0 {
 			return nil
-		}
-		lacking := slices.DeleteFunc(status.Nodes, h.mayBeOn)
-		if len(lacking) == 0 || isLast {
-			return lacking
 		}
 		if slices.ContainsFunc(lacking, hasRivalAttempt) {
 			limit = repairTime + cli.DefaultTTL
 		}
 		await.Sleep(retryInterval, ctx.Done(), nil)
 		isOverdue := time.Since(start) > limit
-		attempt, cancel := context.WithTimeout(ctx, o.TTL) // in an outage, Extend would retry for all of --for
-		isLast = lease.Extend(attempt, o.duration) != nil || isOverdue
-		cancel()
+		if err := o.extendAgain(ctx, lease); err != nil || isOverdue {
+			break
+		}
 	}
+	return h.lackingMasters(ctx)
+}
+
+// extendAgain extends the lease with a timeout. In an outage, Extend would otherwise retry for all of --for.
+func (o *lockOptions) extendAgain(ctx context.Context, lease *redlock.Lease) error {
+	ctx, cancel := context.WithTimeout(ctx, o.TTL)
+	defer cancel()
+	return lease.Extend(ctx, o.duration)
 }
 
 // hasRivalAttempt reports whether a master has a lock that expires soon, even if its owner was killed.

@@ -13,6 +13,9 @@ import (
 // notHeld is the usual reason for exit code 124.
 const notHeld = "the handle does not hold the lock: it has expired, was released, or was lost"
 
+// handlePrefix begins the handles of every release.
+const handlePrefix = "rl"
+
 // handleOptions are the flags that redlock verify and redlock unlock share.
 type handleOptions struct {
 	cli.Config
@@ -46,9 +49,18 @@ func (o *handleOptions) withHold(cmd *cobra.Command, name string, f func(*hold) 
 	defer func() { _ = client.Close() }()
 	h := &hold{mutex: client.Mutex(name), handle: o.handle}
 	if h.id, err = bridge.Redlock.HolderOf(h.mutex, h.handle, cmd.Name()); err != nil {
-		return cli.UsageError("%w; pass the whole handle of one mutex, not of a group or a permit", err)
+		return o.rejectedError(err)
 	}
 	return f(h)
+}
+
+// rejectedError returns exit code 64 for a handle that the library has rejected with err.
+func (o *handleOptions) rejectedError(err error) error {
+	if !strings.HasPrefix(strings.TrimSpace(o.handle), handlePrefix) {
+		return cli.UsageError("--handle is not a handle: pass the text that redlock lock has printed, "+
+			"which begins with %q, not a file name, JSON or a masked value", handlePrefix)
+	}
+	return cli.UsageError("%w; pass the whole handle of one mutex, not of a group or a permit", err)
 }
 
 // lostError returns exit code 124.

@@ -70,11 +70,12 @@ func (c *Client) warnIfLong(ttl, minHold time.Duration) {
 	length := slog.Duration("lasts", max(ttl, minHold))
 	switch {
 	case len(c.engine.Nodes()) > 1:
-		message = problem + "it is protected against a loss of data only while another master that has it can be reached"
+		message = problem + "it is protected against a loss of data only while another master that has it can be reached; " +
+			"its masters need appendonly yes"
 	case ttl > maxTTL:
 		topic, length = dispatch.Danger, slog.Duration("ttl", ttl)
 		message = "redlock: a lock's TTL exceeds WithMaxTTL, so a restart of the master can give it two holders; " +
-			"lower WithTTL or raise WithMaxTTL"
+			"lower WithTTL or raise WithMaxTTL in all clients, but each restart then stops all locking for that long"
 	}
 	c.config.logs.WarnOnce(topic, message, length, slog.Duration("maxTTL", maxTTL))
 }

@@ -21,20 +21,15 @@ func TestACL_SufficesAfterRestart(t *testing.T) {
 	rule := permissions.find(t, `(?m)^ACL SETUSER (.*)`)[0]
 	var servers []*redistest.Server
 	var d deployment
-	for _, save := range []struct {
-		pattern string
-		aclFile bool
-	}{
-		{"`(CONFIG [A-Z]+)`", false},
-		{"`(ACL [A-Z]+)`", true},
-	} {
-		s := startWithFiles(t, save.aclFile)
+	for _, hasACLFile := range []bool{false, true} {
+		s := startWithFiles(t, hasACLFile)
 		s.ACL(t, rule)
-		command, subcommand, _ := strings.Cut(permissions.find(t, save.pattern)[0], " ")
-		must(t, s.DB.Do(t.Context(), command, subcommand).Err())
-		s.Kill()
-		s.Restart()
-		s.WaitUp()
+		if hasACLFile {
+			runOn(t, s, permissions.find(t, "`(ACL [A-Z]+)`")[0])
+		} else {
+			addToFile(s, permissions.find(t, "`(user)`")[0]+" "+rule)
+		}
+		s.Reboot()
 		servers, d.urls = append(servers, s), append(d.urls, "redis://locker:PASSWORD@"+s.Addr+"/1")
 	}
 

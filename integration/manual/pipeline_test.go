@@ -143,9 +143,7 @@ var pipelineScenarios = map[string]func(b, rival *ciBuild){
 	},
 	"rollout without a client": func(b, _ *ciBuild) {
 		for _, s := range b.masters {
-			s.Kill()
-			s.Restart()
-			s.WaitUp()
+			s.Reboot()
 		}
 		b.job("deploy", 0)
 		b.run(b.t, "redlock doctor --wait 3m")

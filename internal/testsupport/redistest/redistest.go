@@ -124,6 +124,27 @@ func (s *Server) Restart() {
 	}
 }
 
+// Reboot kills the server, starts it with further arguments, which override earlier ones, and waits until it is up.
+func (s *Server) Reboot(args ...string) {
+	s.tb.Helper()
+	s.Kill()
+	s.args = slices.Concat(s.args, args)
+	s.Restart()
+	s.WaitUp()
+}
+
+// EditConfig changes the configuration file of a server from [StartConfigured].
+func (s *Server) EditConfig(edit func(text string) string) {
+	s.tb.Helper()
+	text, err := os.ReadFile(s.config)
+	if err == nil {
+		err = os.WriteFile(s.config, []byte(edit(string(text))), 0o600)
+	}
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+}
+
 // WaitUp waits until the server replies to PING, if only with an authentication error.
 func (s *Server) WaitUp() {
 	s.tb.Helper()

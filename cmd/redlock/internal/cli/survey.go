@@ -101,8 +101,11 @@ func VolatileMasters(nodes []redlock.NodeHealth) []string {
 	return names
 }
 
-// EnablePersistence is the remedy for such a master. Without CONFIG REWRITE, a restart loses the setting and the locks.
-const EnablePersistence = "CONFIG SET appendonly yes and CONFIG REWRITE"
+// EnablePersistence is the remedy for such a master, and follows the word "run". In any other order, a restart loses
+// the data. The user must edit the configuration: a server that rewrites its file copies its arguments into it, and may
+// then fail to start.
+const EnablePersistence = "CONFIG SET appendonly yes (replicas too), wait for the AOF rewrite to succeed, " +
+	"and then set it in the startup configuration (see docs/operations.md#turning-persistence-on)"
 
 // IgnoreQuarantines counts the quarantined masters as voting.
 func (s *Survey) IgnoreQuarantines() {

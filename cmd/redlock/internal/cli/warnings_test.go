@@ -20,7 +20,8 @@ func TestRun_WarnsOfLongLock(t *testing.T) {
 	single := redistest.Start(t, 1)
 	one, three := redistest.URLs(single), redistest.URLs(redistest.Start(t, 3))
 	clitest.TryLock(t, one, "-q", "--restart-guard", "on", "--max-ttl", "100ms", "--min-hold", "30s", "ttl").
-		ExpectText(0, "two holders; lower --ttl or raise --max-ttl (ttl=10s, maxTTL=100ms)")
+		ExpectText(0, "two holders; lower --ttl or raise --max-ttl in all clients, "+
+			"but each restart then stops all locking for that long (ttl=10s, maxTTL=100ms)")
 	clitest.AgeCards(t, single[0], time.Hour)
 	cron := []string{"--restart-guard", "on", "--max-ttl", "30s", "--min-hold", "1m"}
 	clitest.TryLock(t, one, append(cron, "-q", "quiet")...).Expect(0, 0, "")

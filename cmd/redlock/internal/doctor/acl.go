@@ -31,5 +31,6 @@ func aclAdvice(prefix string) string {
 		advice += "\n  Replace NAMES with a pattern that matches your lock names and no other keys."
 	}
 	advice += "\n  On Redis 6.0, omit resetchannels and the pattern after it."
-	return advice + "\n  Then run CONFIG REWRITE, or ACL SAVE if the server has an aclfile, or a restart loses the user."
+	return advice + "\n  Save the user, or a restart loses it: run ACL SAVE if the server has an aclfile. Otherwise add the " +
+		`command to its configuration file, with "user" for "ACL SETUSER", in place of any line for that user.`
 }

@@ -113,7 +113,8 @@ func TestAdvice_RaisesMaxTTLOnlyWithFewMasters(t *testing.T) {
 		for guarded, advice := range map[bool]string{true: "raise REDLOCK_MAX_TTL", false: "REDLOCK_MAX_TTL to your longest TTL"} {
 			s := healthySurvey(masters)
 			s.config.TTL, s.WantsGuard = time.Hour, guarded
-			if report := reportOf(diagnose(s)); strings.Contains(report, advice) != (masters < 3) {
+			report, isFew := reportOf(diagnose(s)), masters < 3
+			if strings.Contains(report, advice) != isFew || strings.Contains(report, "stops all locking") != isFew {
 				t.Errorf("%d masters, guarded %v:\n%s", masters, guarded, report)
 			}
 		}

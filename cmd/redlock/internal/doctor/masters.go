@@ -105,7 +105,7 @@ func failureRules(s *survey) []masterRule {
 			severity:    failure,
 			problem:     "may evict keys",
 			consequence: "Evicting a held lock can break mutual exclusion.",
-			advice:      "Run CONFIG SET maxmemory-policy noeviction, and update the configuration file.",
+			advice:      "Run CONFIG SET maxmemory-policy noeviction, and set it in the startup configuration too.",
 		}, mayEvict},
 	}
 }
@@ -161,7 +161,7 @@ func warningRules(s *survey) []masterRule {
 			severity:    warning,
 			problem:     "takes writes without its replicas",
 			consequence: "After a Sentinel failover, it can keep granting locks and break mutual exclusion.",
-			advice: "Give it two replicas, and run CONFIG SET min-replicas-to-write 1 and CONFIG REWRITE. " +
+			advice: "Give it two replicas, run CONFIG SET min-replicas-to-write 1, and set it in the startup configuration too. " +
 				"Without Sentinel, locks need no replicas.",
 		}, func(h redlock.NodeHealth) bool { return h.Detached }},
 		{finding{
@@ -175,9 +175,9 @@ func warningRules(s *survey) []masterRule {
 
 func persistenceAdvice(s *survey) string {
 	if s.IsSlotted() { // the restart guard cannot work
-		return "Run " + cli.EnablePersistence + " on each of its servers."
+		return "On each of its servers, run " + cli.EnablePersistence + "."
 	}
-	return "Run " + cli.EnablePersistence + ", or turn the restart guard on."
+	return "Run " + cli.EnablePersistence + ". Alternatively, turn the restart guard on."
 }
 
 // hasFault returns a test for a master that has replied with one of the faults.

@@ -30,6 +30,9 @@ func checkSettings(s *survey) (all []finding) {
 	return all
 }
 
+// maxTTLCost follows any advice to raise WithMaxTTL, which is given only for one or two masters.
+const maxTTLCost = "Each restart stops all locking for as long as REDLOCK_MAX_TTL."
+
 // checkTTL reports a TTL that outlasts a quarantine.
 func checkTTL(s *survey) []finding {
 	name, ttl := "TTL", s.config.TTL
@@ -43,7 +46,7 @@ func checkTTL(s *survey) []finding {
 		severity:    warning,
 		problem:     fmt.Sprintf("the %s of %v exceeds the maximum TTL of %v", name, ttl, s.config.MaxTTL),
 		consequence: "A quarantine can end before a lock with that TTL does, so a restart can give it two holders.",
-		advice:      fmt.Sprintf("Set REDLOCK_TTL=%v, or raise REDLOCK_MAX_TTL to %v for all clients.", s.config.MaxTTL, ttl),
+		advice:      fmt.Sprintf("Set REDLOCK_TTL=%v, or raise REDLOCK_MAX_TTL to %v for all clients. "+maxTTLCost, s.config.MaxTTL, ttl),
 	}
 	if s.copiesLongLocks() {
 		f.advice = "Keep REDLOCK_MAX_TTL, as raising it lengthens quarantines: see docs/operations.md#choosing-withmaxttl."

@@ -186,7 +186,8 @@ func TestLock_WarnsOfLongLockWithoutPersistence(t *testing.T) {
 
 func TestLock_AdviceNamesItsOwnFlag(t *testing.T) {
 	t.Parallel()
-	newSite(t, 1).Expect(0, "lower --for or raise --max-ttl", "lock", "--for", "1h", "--restart-guard", "on", "--max-ttl", "100ms", "qa")
+	newSite(t, 1).Expect(0, "lower --for or raise --max-ttl .* stops all locking",
+		"lock", "--for", "1h", "--restart-guard", "on", "--max-ttl", "100ms", "qa")
 }
 
 func TestPipelines_NeverOverlap(t *testing.T) {

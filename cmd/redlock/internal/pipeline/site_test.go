@@ -73,8 +73,4 @@ func (s *site) wantFree() {
 	s.Expect(0, "qa mutex free", "status", "qa")
 }
 
-func (s *site) restart(master int) {
-	s.masters[master].Kill()
-	s.masters[master].Restart()
-	s.masters[master].WaitUp()
-}
+func (s *site) restart(master int) { s.masters[master].Reboot() }

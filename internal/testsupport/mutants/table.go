@@ -6,22 +6,24 @@ import "slices"
 //
 // A mutant breaks safety, order or progress, causes a leak, or raises a false alarm. Error texts and tuning have none,
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
-var mutants = slices.Concat(lockMutants, restartMutants, waitMutants, overloadMutants, transportMutants)
+var mutants = slices.Concat(lockMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants)
 
 // Directories, relative to the module root.
 const (
-	admission = "internal/admission/"
-	doctor    = "cmd/redlock/internal/doctor/"
-	lua       = "internal/node/script/lua/"
-	memnode   = "internal/node/memnode/"
-	patience  = "internal/patience/"
-	pipeline  = "cmd/redlock/internal/pipeline/"
-	quorum    = "internal/quorum/"
-	redisnode = "internal/node/redisnode/"
-	redlock   = "redlock/"
-	script    = "internal/node/script/"
-	spec      = "spec/"
-	waitq     = "internal/waitq/"
+	admission  = "internal/admission/"
+	doctor     = "cmd/redlock/internal/doctor/"
+	fencing    = "fencing/"
+	lua        = "internal/node/script/lua/"
+	memnode    = "internal/node/memnode/"
+	patience   = "internal/patience/"
+	pipeline   = "cmd/redlock/internal/pipeline/"
+	quorum     = "internal/quorum/"
+	redisguard = "fencing/redisguard/"
+	redisnode  = "internal/node/redisnode/"
+	redlock    = "redlock/"
+	script     = "internal/node/script/"
+	spec       = "spec/"
+	waitq      = "internal/waitq/"
 )
 
 // Detectors that several mutants share.

@@ -1,0 +1,17 @@
+package main
+
+// fencingMutants cover the guards in storage.
+var fencingMutants = []mutant{
+	{"eval: a stale token runs the script", redisguard + "eval.go",
+		"if highest ~= token then", "if false then",
+		test(redisguard, "TestEval_StaleTokenRunsNoPartOfScript")},
+	{"eval: the code after a misplaced end runs unchecked", redisguard + "eval.go",
+		"(function() %s\nend)", "function() %s\nend",
+		test(redisguard, "TestEval_StaleTokenRunsNoPartOfScript")},
+	{"eval: a lost reply runs the script twice", redisguard + "eval.go",
+		"noRetry{cmd}", "cmd",
+		test(redisguard, "TestEval_RunsOnceIfReplyIsLost")},
+	{"eval: a closed connection fails the call", redisguard + "eval.go",
+		`g.client.Eval(ctx, "return 1", keys).Err()`, "ctx.Err()",
+		test(redisguard, "TestEval_ReplacesClosedTLSConnection")},
+}

@@ -251,7 +251,8 @@ func anchors(text string) (found []string) {
 const releasedLinks = `[](algorithm.md) [](fencing.md) [](guarantees.md) [](observability.md) [](testing.md)
 	[](operations.md#acl-permissions) [](operations.md#choosing-withmaxttl) [](operations.md#ending-a-lengthened-quarantine)
 	[](operations.md#kubernetes) [](operations.md#the-environment) [](recipes.md#lock-across-a-pipeline)
-	[](upgrading.md#clearing-a-quarantine-of-hours) [](operations.md#turning-persistence-on)`
+	[](upgrading.md#clearing-a-quarantine-of-hours) [](operations.md#turning-persistence-on)
+	[](fencing.md#replicated-databases)`
 
 func TestLinks_Resolve(t *testing.T) {
 	pages, partial := files(t, ".md"), lacksNestedModules(t)

@@ -10,7 +10,7 @@ import (
 )
 
 // Bucket is object storage with conditional writes: If-Match and If-None-Match on S3 and Azure, ifGenerationMatch on
-// Google Cloud Storage.
+// the native API of Google Cloud Storage.
 type Bucket interface {
 	// Look returns the version and the token of an object, or "" and 0 if there is none.
 	Look(ctx context.Context, key string) (version string, token fencing.Token, err error)
@@ -39,6 +39,8 @@ func PutFenced(ctx context.Context, bucket Bucket, key, body string, token fenci
 
 // Object storage needs no guard: the token is stored with the object, and a conditional write makes the check atomic.
 // Deleting an object also deletes its token, so write an empty object instead.
+//
+// Some S3-compatible servers ignore If-Match, so check once that a Put with an outdated version fails with ErrChanged.
 func Example_objectStorage() {
 	ctx := context.Background()
 	bucket := memoryBucket{}

@@ -19,6 +19,12 @@
 // still write, invalidating what the new one has read. Either check the token before reading, as
 // [github.com/redquorum/locks/redlock.WithFence] does for every lease, or check, read and write in one [SQLGuard.Tx].
 //
+// # Replicated storage
+//
+// The guarantees in this package assume that checks, reads and writes go to one server. A read from a replica can be
+// stale, a failover can lose the latest token, and a cluster with several primaries needs a trigger. See
+// https://github.com/redquorum/locks/blob/HEAD/docs/fencing.md#replicated-databases.
+//
 // # Groups
 //
 // Check a token under each locked name whose data is written. Never use the joined names of a group, such as "a,b": a

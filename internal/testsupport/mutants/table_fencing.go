@@ -2,6 +2,12 @@ package main
 
 // fencingMutants cover the guards in storage.
 var fencingMutants = []mutant{
+	{"sql guard: it ignores a rollback at SHOW CREATE TABLE", fencing + "sql.go",
+		"case IsConflict(err):", "case false:",
+		test(fencing, "TestCheckTxQuery_ReportsConflictInAnyStatement")},
+	{"sql guard: a commit of unknown outcome is repeated", fencing + "sqlerror.go",
+		`"1213",`, `"1213", "3101",`,
+		test(fencing, "TestIsConflict")},
 	{"eval: a stale token runs the script", redisguard + "eval.go",
 		"if highest ~= token then", "if false then",
 		test(redisguard, "TestEval_StaleTokenRunsNoPartOfScript")},

@@ -27,7 +27,7 @@ jobs:
         with:
           go-version: 1.26.x
           cache: false # the parts compile with different flags, so each has its own cache
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cache/redlock

@@ -79,7 +79,7 @@ func TestEval_StaleTokenRunsNoPartOfScript(t *testing.T) {
 		write + "end",
 		write + "--[[",
 		"end" + write + "if false then",
-		"if false then return end\nend" + write + "for _ = 1, 0 do",
+		"return 1\nend" + write + "for _ = 1, 0 do",
 	} {
 		if _, err := guard.Eval(t.Context(), []string{"a"}, 33, script, []string{counter}); err == nil {
 			t.Errorf("%q has succeeded", script)

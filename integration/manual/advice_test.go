@@ -117,7 +117,7 @@ func TestUpgrading_RepairsRewrittenConfiguration(t *testing.T) {
 	module := buildModule(t)
 	for name, edit := range map[string]struct{ pattern, replacement, valid string }{
 		"user unchanged":    {`^$`, "", "old"},
-		"user deleted":      {`user default .* ~\* &\* \+@all\n`, "", "new"},
+		"user deleted":      {`user default .*\n`, "", "new"},
 		"password replaced": {`(user default .*)#\w+`, "$1>new", "new"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,13 +1,11 @@
 package redisguard_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
-	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -19,36 +17,11 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// lossyConn loses the reply to every increment.
-type lossyConn struct {
-	net.Conn
-	lost bool
-}
-
-func dialLossy(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	return &lossyConn{Conn: conn}, err
-}
-
-func (c *lossyConn) Write(p []byte) (int, error) {
-	c.lost = bytes.Contains(p, []byte("INCR"))
-	return c.Conn.Write(p)
-}
-
-func (c *lossyConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if c.lost {
-		_ = c.Close()
-		return 0, io.EOF
-	}
-	return n, err
-}
-
 // Each kind of client has its own retry loop.
 func TestEval_RunsOnceIfReplyIsLost(t *testing.T) {
 	t.Parallel()
 	servers, _ := redistest.StartCluster(t, 1)
-	addr := servers[0].Addr
+	addr, dialLossy := servers[0].Addr, redistest.LossyDialer("INCR")
 	for name, rdb := range map[string]redis.UniversalClient{
 		"client":  redis.NewClient(&redis.Options{Addr: addr, Dialer: dialLossy}),
 		"cluster": redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, Dialer: dialLossy}),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -70,6 +71,7 @@ func TestTryDo_SkipsDuringMinHoldAfterLoss(t *testing.T) {
 		locktest.WantErr(t, lost.Extend(t.Context(), time.Second), nil)
 		failReleases(c, ttl/4)
 		<-lost.Context().Done()
+		synctest.Wait() // the release starts after the context has ended
 		locktest.WantTry(t, m, redlock.ErrHeld)
 		time.Sleep(ttl)
 	})

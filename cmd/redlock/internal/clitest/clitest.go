@@ -5,6 +5,7 @@ package clitest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"math"
 	"os"
@@ -78,8 +79,16 @@ func (r *Process) Start() {
 	r.T.Cleanup(func() { _ = r.Cmd.Process.Kill() })
 }
 
-// Wait returns the exit code as a shell would report it.
+// Wait returns the exit code as a shell would report it. It fails the test after a minute.
 func (r *Process) Wait() int {
+	r.T.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return r.WaitContext(ctx)
+}
+
+// WaitContext is like Wait, but fails the test when ctx is done.
+func (r *Process) WaitContext(ctx context.Context) int {
 	r.T.Helper()
 	select {
 	case err := <-r.Ended:
@@ -91,7 +100,7 @@ func (r *Process) Wait() int {
 			return supervise.ExitSignal + int(status.Signal())
 		}
 		return r.Cmd.ProcessState.ExitCode()
-	case <-time.After(time.Minute):
+	case <-ctx.Done():
 		r.T.Fatal("redlock does not end")
 		return 0
 	}

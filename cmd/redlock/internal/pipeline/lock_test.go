@@ -3,6 +3,7 @@
 package pipeline_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -193,6 +194,10 @@ func TestLock_AdviceNamesItsOwnFlag(t *testing.T) {
 func TestPipelines_NeverOverlap(t *testing.T) {
 	t.Parallel()
 	s, random := newSite(t, 3), randtest.New(t)
+	// The timeout is per handover, because the time to serve the whole queue depends on the machine's speed.
+	ctx, cancel := context.WithCancel(t.Context())
+	timeout := time.AfterFunc(time.Minute, cancel)
+	defer timeout.Stop()
 	var pipelines sync.WaitGroup
 	var holders, served atomic.Int32
 	for i := range 20 {
@@ -201,10 +206,11 @@ func TestPipelines_NeverOverlap(t *testing.T) {
 			time.AfterFunc(time.Duration(random.IntN(500))*time.Millisecond, func() { _ = lock.Cmd.Process.Signal(syscall.SIGTERM) })
 		}
 		pipelines.Go(func() {
-			if lock.Wait() != 0 {
+			if lock.WaitContext(ctx) != 0 {
 				t.Logf("build %d: %s", i, &lock.Stderr)
 				return
 			}
+			timeout.Reset(time.Minute)
 			if holders.Add(1) > 1 {
 				t.Errorf("build %d overlaps with another", i)
 			}

@@ -113,7 +113,8 @@ func TestChangingMasters_CheckRejectsLargeStep(t *testing.T) {
 	service := deployment{urls: urls[:1]}.open(t, redlock.WithLabel("web-1"))
 	acquire(t, service.Mutex("job"))
 	must(t, service.Close()) // its card is stored by now
-	if code, out := (deployment{urls: urls}).try(t, procedure.commands(t)[1]); code != 2 || !strings.Contains(string(out), `"web-1" uses other`) {
+	stop := procedure.find(t, "(?s)`redlock doctor`.*?`(.*?)`")[0]
+	if code, out := (deployment{urls: urls}).try(t, procedure.commands(t)[1]); code != 2 || !text(out).has(`"web-1" `+stop) {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }

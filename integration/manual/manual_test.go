@@ -86,6 +86,9 @@ func (x text) find(t *testing.T, pattern string) (found []string) {
 	return found
 }
 
+// has reports whether the text contains a command, a setting or a link.
+func (x text) has(part string) bool { return strings.Contains(string(x), part) }
+
 // commands returns the calls of the redlock command in code blocks and inline code.
 func (x text) commands(t *testing.T) []string {
 	t.Helper()
@@ -136,6 +139,13 @@ func (d deployment) try(t *testing.T, line string) (code int, output []byte) {
 	cmd := d.command(t, line)
 	output, _ = cmd.CombinedOutput()
 	return cmd.ProcessState.ExitCode(), output
+}
+
+// output is like try, for a command whose exit code does not matter.
+func (d deployment) output(t *testing.T, line string) text {
+	t.Helper()
+	_, out := d.try(t, line)
+	return text(out)
 }
 
 // command prepares the shell for try, in a new directory.

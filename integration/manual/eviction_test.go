@@ -1,0 +1,137 @@
+package manual_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// A cache's entries are large, so that few of them fill its server.
+const (
+	cacheMemory = 8 << 20
+	entrySize   = 16 << 10
+)
+
+// startEvicting starts an application on a server with the default eviction policy of managed services.
+func startEvicting(t *testing.T, config string) (*application, deployment) {
+	t.Helper()
+	config += fmt.Sprintf("maxmemory %d\nmaxmemory-policy volatile-lru\nuser %s", cacheMemory, applicationUser)
+	s := redistest.StartConfigured(t, config)
+	return startApplication(t, s), deployment{urls: []string{"redis://" + s.Addr}}
+}
+
+func (app *application) cache(ctx context.Context, name string) error {
+	return app.db.Set(ctx, "app:cache:"+name, strings.Repeat("x", entrySize), time.Hour).Err()
+}
+
+// fillCache stores more entries than the server has room for.
+func (app *application) fillCache(ctx context.Context, prefix string) error {
+	for i := range cacheMemory / entrySize {
+		if err := app.cache(ctx, fmt.Sprint(prefix, i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepCaching stores entries in the background. The returned function stops that, and returns the first error.
+func (app *application) keepCaching(t *testing.T) (stop func() error) {
+	t.Helper()
+	running, cancel := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; err == nil && running.Err() == nil; i++ {
+			err = app.cache(t.Context(), fmt.Sprint("live", i))
+			time.Sleep(10 * time.Millisecond) // limits the load
+		}
+		result <- err
+	}()
+	return func() error {
+		cancel()
+		return <-result
+	}
+}
+
+// followOnCache turns eviction off on a full cache, unless the advice links to the exception, and uses the cache again.
+func followOnCache(t *testing.T, app *application, advice text) error {
+	t.Helper()
+	must(t, app.fillCache(t.Context(), "before"))
+	if policy := advice.find(t, `(noeviction)`)[0]; !advice.has("#sharing-a-server") {
+		runOn(t, app.server, "CONFIG SET maxmemory-policy "+policy)
+	}
+	return app.fillCache(t.Context(), "after")
+}
+
+func TestEvictionAdvice_SparesCache(t *testing.T) {
+	t.Parallel()
+	for source, command := range map[string]string{"doctor": "redlock doctor", "log": "redlock run job -- true", "manual": ""} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			app, d := startEvicting(t, "appendonly yes\n")
+			advice := section(t, "Provisioning")
+			if command != "" {
+				advice = d.output(t, command)
+			}
+			must(t, followOnCache(t, app, advice))
+			must(t, app.check(t))
+			must(t, app.checkAfterRestart(t))
+		})
+	}
+	t.Run("control: the advice of v1.4.0", func(t *testing.T) {
+		t.Parallel()
+		app, _ := startEvicting(t, "")
+		const advice = "Run CONFIG SET maxmemory-policy noeviction, and set it in the startup configuration too."
+		wantFailure(t, followOnCache(t, app, advice), "OOM")
+	})
+}
+
+func TestEvictionAdvice_WorksWithoutCache(t *testing.T) {
+	t.Parallel()
+	app, d := startEvicting(t, durable)
+	addToFile(app.server, follow(t, app.server, d.output(t, "redlock doctor")))
+	must(t, app.check(t))
+	must(t, app.checkAfterRestart(t))
+	d.run(t, "redlock doctor")
+}
+
+// The locks move from a full cache, which keeps evicting, to a server of their own.
+func TestSharingAServer_LocksLeaveCache(t *testing.T) {
+	t.Parallel()
+	procedure := section(t, "Adding and removing masters")
+	app, d := startEvicting(t, "")
+	cacheURL, ownURL := d.urls[0], "redis://"+startMasters(t, 1)[0].Addr
+	must(t, app.fillCache(t.Context(), "before"))
+	stopCaching := app.keepCaching(t)
+	onCache := d.open(t, redlock.WithRestartGuard(false))
+	acquire(t, onCache.Mutex("old"))
+
+	d = deployment{urls: []string{cacheURL, ownURL}, env: procedure.find(t, "`(REDLOCK_\\w+=\\w+)`")}
+	addToFile(app.server, follow(t, app.server, section(t, "Turning persistence on")))
+	onBoth := d.await(t, procedure)
+	failures := d.output(t, procedure.commands(t)[1]).find(t, `(?m)^FAILURE: \S+ (.*)`)
+	if expected := procedure.find(t, "(?s)#sharing-a-server.*?`(.*?)`")[:1]; !slices.Equal(failures, expected) {
+		t.Errorf("doctor fails with %q, but the manual lets only %q pass", failures, expected)
+	}
+	must(t, onCache.Close())
+	acquire(t, onBoth.Mutex("job"))
+
+	d.urls = []string{ownURL}
+	onOwn := d.await(t, procedure)
+	d.run(t, procedure.commands(t)[1])
+	wantHeld(t, onOwn.Mutex("job"))
+	acquire(t, onOwn.Mutex("new"))
+
+	must(t, stopCaching())
+	if stats := text(app.server.DB.Info(t.Context(), "stats").Val()); stats.find(t, `evicted_keys:(\d+)`)[0] == "0" {
+		t.Error("the cache was not full")
+	}
+	must(t, app.check(t))
+	must(t, app.checkAfterRestart(t))
+}

@@ -252,7 +252,8 @@ const releasedLinks = `[](algorithm.md) [](fencing.md) [](guarantees.md) [](obse
 	[](operations.md#acl-permissions) [](operations.md#choosing-withmaxttl) [](operations.md#ending-a-lengthened-quarantine)
 	[](operations.md#kubernetes) [](operations.md#the-environment) [](recipes.md#lock-across-a-pipeline)
 	[](upgrading.md#clearing-a-quarantine-of-hours) [](operations.md#turning-persistence-on)
-	[](fencing.md#replicated-databases)`
+	[](fencing.md#replicated-databases) [](operations.md#sharing-a-server) [](operations.md#sentinel)
+	[](primitives.md#limits-of-a-handover)`
 
 func TestLinks_Resolve(t *testing.T) {
 	pages, partial := files(t, ".md"), lacksNestedModules(t)

@@ -47,14 +47,20 @@ func TestWithLockLabel_NamesHolder(t *testing.T) {
 	}
 }
 
-func TestWithLockLabel_StaysOnDetachedLock(t *testing.T) {
+func TestWithLockLabel_StaysOnDetachedLockUntilResumed(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
+		c := cl.Client(redlock.WithLabel("web-3"))
 		handle, err := locktest.Acquire(t, c.Mutex("a", redlock.WithLockLabel("queued: job 1"))).Detach(t.Context())
 		locktest.WantErr(t, err, nil)
 		wantLabel(t, c, "queued: job 1")
-		_, err = c.Mutex("a", redlock.WithLockLabel("running: job 1")).Resume(t.Context(), handle)
+		running, err := c.Mutex("a", redlock.WithLockLabel("running: job 1")).Resume(t.Context(), handle)
 		locktest.WantErr(t, err, nil)
 		wantLabel(t, c, "running: job 1")
+
+		handle, err = running.Detach(t.Context())
+		locktest.WantErr(t, err, nil)
+		_, err = c.Mutex("a").Resume(t.Context(), handle)
+		locktest.WantErr(t, err, nil)
+		wantLabel(t, c, "web-3")
 	})
 }

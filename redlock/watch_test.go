@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
@@ -87,6 +88,24 @@ func TestWatch_YieldsEachHolder(t *testing.T) {
 			want("nobody")
 		})
 	}
+}
+
+// A leader crashes, and its host restarts within the TTL.
+func TestWatch_ReportsOwnLabelAfterCrash(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		opts := []redlock.Option{redlock.WithTTL(15 * time.Second), redlock.WithLockLabel("10.0.0.1")}
+		crashed := cl.Client()
+		old := locktest.Acquire(t, crashed.Mutex("a", opts...))
+		synctest.Wait()
+		crashed.Inject(locktest.Disconnect)
+
+		restarted := cl.Client().Mutex("a", opts...)
+		want := watch(t.Context(), t, restarted)
+		want(heldBy("10.0.0.1", old))
+		locktest.WantTry(t, restarted, redlock.ErrHeld)
+		want()
+		want("nobody")
+	})
 }
 
 func TestWatch_ContinuesThroughOutage(t *testing.T) {

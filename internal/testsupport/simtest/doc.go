@@ -9,8 +9,9 @@
 // Clients are built as in production, so those with one or two guarded masters check them while idle. Half of the plans
 // also use the roster, and one in 40 overloads its masters.
 //
-//	make sim SEEDS=20000  # new schedules, a fifth of each kind
-//	make mutants          # check that the tests detect injected bugs
+//	make sim SEEDS=20000    # new schedules, a fifth of each kind
+//	make sim SIMFLAGS=-all  # continue after a failing schedule
+//	make mutants            # check that the tests detect injected bugs
 //	go test ./internal/testsupport/simtest -run Simulation/rw -seeds 1 -seed 42 -out /tmp  # replay one schedule
 //
 // A failing plan is minimized by [Shrink] and printed as a timeline:

@@ -22,6 +22,7 @@ var (
 	first = flag.Uint64("seed", 1, "the first seed; 0: a random one")
 	out   = flag.String("out", "", "directory for a failing schedule: plan.json, timeline.txt, store.html")
 	raw   = flag.Bool("raw", false, "do not shrink a failing schedule")
+	all   = flag.Bool("all", false, "list every failing schedule, instead of explaining the first")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,11 +43,12 @@ func TestSimulation(t *testing.T) {
 				}
 				p := simtest.Generate(kind, seed+i)
 				if h := simtest.Run(t, p); len(h.Violations()) > 0 {
-					failed.Store(true)
 					t.Errorf("schedule %d: %s\nagain: go test ./internal/testsupport/simtest -run TestSimulation/%s -seeds 1 -seed %d",
 						i+1, h.Violations()[0], kind, p.Seed)
-					explain(t, p, h)
-					return
+					if !*all {
+						failed.Store(true)
+						explain(t, p, h)
+					}
 				}
 			}
 		})
@@ -221,8 +223,8 @@ func TestRun_Deterministic(t *testing.T) {
 			}
 		}
 	}
-	if all := each * len(simtest.Kinds); len(differences) > all/5 {
-		t.Errorf("%d of %d schedules are not reproducible:\n%s", len(differences), all, strings.Join(differences, "\n"))
+	if total := each * len(simtest.Kinds); len(differences) > total/5 {
+		t.Errorf("%d of %d schedules are not reproducible:\n%s", len(differences), total, strings.Join(differences, "\n"))
 	}
 }
 

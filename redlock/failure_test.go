@@ -271,6 +271,7 @@ func TestFailure_ReportsEveryServerError(t *testing.T) {
 }
 
 func TestFailure_NamesUnreachableHosts(t *testing.T) {
+	redistest.RequireUnix(t, "ECONNREFUSED")
 	t.Parallel() // go-redis may log its last dial afterwards, which must not reach TestFailure_NotLoggedByGoRedis
 	host := "127.0.0.1:" + redistest.FreePort(t)
 	_, err := locktest.OpenURLs(t, []string{"redis://user:hunter2@" + host}).Mutex("x").TryAcquire(t.Context())

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
 
 func TestLimits_RefuseBeforeCopying(t *testing.T) {
+	redistest.RequireUnix(t, "the path of a socket")
 	ctx, huge := t.Context(), strings.Repeat("x", 16<<20)
 	socket := "unix://" + t.TempDir() + "/"
 	c := locktest.OpenURLs(t, []string{socket})

@@ -60,3 +60,17 @@ jobs:
       - run: make test
         env:
           REDLOCK_REQUIRE_REDIS: 1
+
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache-dependency-path: "**/go.sum"
+      - run: go test ./testing/fakelock ./fencing/...
+      - run: go -C integration test ./portable

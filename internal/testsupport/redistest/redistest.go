@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,7 +21,16 @@ import (
 // Require skips the test if redis-server is missing. If REDLOCK_REQUIRE_REDIS is set, as in CI, the test fails instead.
 func Require(tb testing.TB) {
 	tb.Helper()
+	RequireUnix(tb, "real servers")
 	Tool(tb, "redis-server")
+}
+
+// RequireUnix skips the test on Windows, which lacks what it needs.
+func RequireUnix(tb testing.TB, what string) {
+	tb.Helper()
+	if runtime.GOOS == "windows" {
+		tb.Skip("this test needs Unix for " + what)
+	}
 }
 
 // Tool is like [Require] for any program. Both also skip the test under -short.

@@ -12,28 +12,26 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// A cache's entries are large, so that few of them fill its server.
-const (
-	cacheMemory = 8 << 20
-	entrySize   = 16 << 10
-)
-
-// startEvicting starts an application on a server with the default eviction policy of managed services.
+// startEvicting starts an application on a small server with the default eviction policy of managed services. The
+// config can override its size.
 func startEvicting(t *testing.T, config string) (*application, deployment) {
 	t.Helper()
-	config += fmt.Sprintf("maxmemory %d\nmaxmemory-policy volatile-lru\nuser %s", cacheMemory, applicationUser)
-	s := redistest.StartConfigured(t, config)
+	s := redistest.StartConfigured(t, "maxmemory 8mb\nmaxmemory-policy volatile-lru\nuser "+applicationUser+"\n"+config)
 	return startApplication(t, s), deployment{urls: []string{"redis://" + s.Addr}}
 }
 
 func (app *application) cache(ctx context.Context, name string) error {
-	return app.db.Set(ctx, "app:cache:"+name, strings.Repeat("x", entrySize), time.Hour).Err()
+	return app.db.Set(ctx, "app:cache:"+name, strings.Repeat("x", 32<<10), time.Hour).Err()
 }
 
-// fillCache stores more entries than the server has room for.
-func (app *application) fillCache(ctx context.Context, prefix string) error {
-	for i := range cacheMemory / entrySize {
-		if err := app.cache(ctx, fmt.Sprint(prefix, i)); err != nil {
+// fillCache stores new entries until the server evicts an old one, or refuses.
+func (app *application) fillCache(t *testing.T, prefix string) error {
+	t.Helper()
+	evicted := func() string {
+		return text(app.server.DB.Info(t.Context(), "stats").Val()).find(t, `evicted_keys:(\d+)`)[0]
+	}
+	for i, before := 0, evicted(); evicted() == before; i++ {
+		if err := app.cache(t.Context(), fmt.Sprint(prefix, i)); err != nil {
 			return err
 		}
 	}
@@ -62,11 +60,11 @@ func (app *application) keepCaching(t *testing.T) (stop func() error) {
 // followOnCache turns eviction off on a full cache, unless the advice links to the exception, and uses the cache again.
 func followOnCache(t *testing.T, app *application, advice text) error {
 	t.Helper()
-	must(t, app.fillCache(t.Context(), "before"))
+	must(t, app.fillCache(t, "before"))
 	if policy := advice.find(t, `(noeviction)`)[0]; !advice.has("#sharing-a-server") {
 		runOn(t, app.server, "CONFIG SET maxmemory-policy "+policy)
 	}
-	return app.fillCache(t.Context(), "after")
+	return app.fillCache(t, "after")
 }
 
 func TestEvictionAdvice_SparesCache(t *testing.T) {
@@ -74,7 +72,7 @@ func TestEvictionAdvice_SparesCache(t *testing.T) {
 	for source, command := range map[string]string{"doctor": "redlock doctor", "log": "redlock run job -- true", "manual": ""} {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()
-			app, d := startEvicting(t, "appendonly yes\n")
+			app, d := startEvicting(t, "appendonly yes")
 			advice := section(t, "Provisioning")
 			if command != "" {
 				advice = d.output(t, command)
@@ -105,9 +103,9 @@ func TestEvictionAdvice_WorksWithoutCache(t *testing.T) {
 func TestSharingAServer_LocksLeaveCache(t *testing.T) {
 	t.Parallel()
 	procedure := section(t, "Adding and removing masters")
-	app, d := startEvicting(t, "")
+	app, d := startEvicting(t, "maxmemory 32mb") // Redis 6 takes 10 MB of it to turn persistence on
 	cacheURL, ownURL := d.urls[0], "redis://"+startMasters(t, 1)[0].Addr
-	must(t, app.fillCache(t.Context(), "before"))
+	must(t, app.fillCache(t, "before"))
 	stopCaching := app.keepCaching(t)
 	onCache := d.open(t, redlock.WithRestartGuard(false))
 	acquire(t, onCache.Mutex("old"))
@@ -129,9 +127,6 @@ func TestSharingAServer_LocksLeaveCache(t *testing.T) {
 	acquire(t, onOwn.Mutex("new"))
 
 	must(t, stopCaching())
-	if stats := text(app.server.DB.Info(t.Context(), "stats").Val()); stats.find(t, `evicted_keys:(\d+)`)[0] == "0" {
-		t.Error("the cache was not full")
-	}
 	must(t, app.check(t))
 	must(t, app.checkAfterRestart(t))
 }

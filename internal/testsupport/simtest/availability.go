@@ -37,8 +37,29 @@ func (h *History) checkGranted() {
 	}
 	if !slices.ContainsFunc(h.acquisitions, func(a *acquisition) bool {
 		gaveUp := a.hasDeadline || errors.Is(a.err, redlock.ErrClosed)
-		return a.granted != 0 || gaveUp || !h.plan.keptQuorum(a.client, a.called, a.refused)
+		return a.granted != 0 || gaveUp || !h.plan.keptQuorum(a.client, a.called, a.refused) || h.timedOutOnSlowMaster(a)
 	}) {
 		h.violatef("I9: all %d callers were refused a free lock; the first: %v", len(h.acquisitions), h.acquisitions[0].err)
 	}
+}
+
+// timedOutOnSlowMaster reports whether the last attempt of a would have won with the votes of slow masters, and kept its
+// grants until they timed out: the limit "Latency". Its competitors can run out of retries meanwhile. The caller holds
+// mu.
+func (h *History) timedOutOnSlowMaster(a *acquisition) bool {
+	e, ok := errors.AsType[*redlock.Error](a.err)
+	if !ok || !errors.Is(e, redlock.ErrUndecided) {
+		return false
+	}
+	granted, late := 0, 0
+	for i, v := range e.Votes {
+		switch {
+		case v.Vote == redlock.VoteGranted:
+			granted++
+		case errors.Is(v.Err, errTimeout) && h.plan.faultEnd(a.refused, a.client, i, Slow) > 0:
+			late++
+		}
+	}
+	quorum := h.plan.quorumOf(a.client)
+	return granted < quorum && granted+late >= quorum
 }

@@ -217,6 +217,7 @@ func TestLease_SuspendEndsImmediately(t *testing.T) {
 			l := locktest.Acquire(t, c.Mutex("a", redlock.WithTTL(10*time.Minute)))
 			idle := locktest.Acquire(t, c.Mutex("b", redlock.WithTTL(3*time.Hour)))
 			time.Sleep(time.Second)
+			done := l.Context().Done() // a later call would end the lease without the scheduler
 			clock.Advance(time.Hour)
 			if v := l.Validity(); v != 0 {
 				t.Errorf("validity %v after a 1 h suspend", v)
@@ -224,7 +225,7 @@ func TestLease_SuspendEndsImmediately(t *testing.T) {
 			if v := idle.Validity(); v != locktest.Validity(3*time.Hour)-time.Hour-time.Second && !extend {
 				t.Errorf("validity %v of the other lease", v)
 			}
-			if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
+			if d := locktest.Elapsed(func() { <-done }); d > 100*time.Millisecond {
 				t.Errorf("the context ended after %v of running time", d)
 			}
 			locktest.WantEnded(t, l, redlock.ErrLeaseLost)
@@ -240,8 +241,9 @@ func TestLease_SuspendCountsTowardMaxHold(t *testing.T) {
 		clock := &locktest.FakeClock{}
 		l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a", redlock.WithTTL(3*time.Hour),
 			redlock.WithMaxHold(time.Hour)))
+		done := l.Context().Done()
 		clock.Advance(2 * time.Hour)
-		if d := locktest.Elapsed(func() { <-l.Context().Done() }); d > 100*time.Millisecond {
+		if d := locktest.Elapsed(func() { <-done }); d > 100*time.Millisecond {
 			t.Errorf("the context ended after %v of running time", d)
 		}
 	})
@@ -275,8 +277,10 @@ func TestLease_PauseDoesNotDelayCancellation(t *testing.T) {
 				locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)
 			}
 			clock.readings.Store(0)
+			derived, cancel := context.WithCancel(l.Context()) // does not check the clock, so it relies on the scheduler
+			defer cancel()
 			locktest.Acquire(t, cl.Client().Mutex("a"))
-			locktest.WantErr(t, context.Cause(l.Context()), redlock.ErrLeaseLost)
+			locktest.WantErr(t, context.Cause(derived), redlock.ErrLeaseLost)
 		})
 	}
 }
@@ -295,8 +299,9 @@ func TestLease_ExpiryReportsProcessStall(t *testing.T) {
 		clock := &locktest.FakeClock{}
 		l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a"))
 		time.Sleep(ttl / 10)
+		done := l.Context().Done()
 		clock.Advance(ttl + time.Minute)
-		<-l.Context().Done()
+		<-done
 		if err := context.Cause(l.Context()); !strings.Contains(err.Error(), "its time ran out while this process was paused for 1m") {
 			t.Error(err)
 		}

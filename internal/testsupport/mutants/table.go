@@ -6,12 +6,15 @@ import "slices"
 //
 // A mutant breaks safety, order or progress, causes a leak, or raises a false alarm. Error texts and tuning have none,
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
-var mutants = slices.Concat(lockMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants)
+var mutants = slices.Concat(
+	lockMutants, contextMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants,
+)
 
 // Directories, relative to the module root.
 const (
 	admission  = "internal/admission/"
 	doctor     = "cmd/redlock/internal/doctor/"
+	fakelock   = "testing/fakelock/"
 	fencing    = "fencing/"
 	lua        = "internal/node/script/lua/"
 	memnode    = "internal/node/memnode/"

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/testing/fakelock"
 )
@@ -76,6 +78,9 @@ func withPermits(ctx context.Context, client *redlock.Client, n int, work workFu
 		if n <= 0 {
 			stop()
 			_ = turn.Release(ctx)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
 			return work(ctx)
 		}
 		n--
@@ -164,5 +169,20 @@ func TestRecipe_SeveralPermitsSurviveLostTurn(t *testing.T) {
 		if err := errors.Join(<-results, <-results); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestRecipe_SeveralPermitsStartNoWorkAfterPause(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		clock := new(locktest.FakeClock)
+		c := cl.ClientWithClock(clock)
+		c.Inject(locktest.Only(node.Release, func(*node.Op) locktest.Fault { // the first release is that of the turn
+			clock.Advance(time.Minute)
+			return locktest.Fault{}
+		}))
+		locktest.WantErr(t, withPermits(t.Context(), c.Client, 2, func(context.Context) error {
+			t.Error("the work has started without its permits")
+			return nil
+		}), redlock.ErrLeaseLost)
 	})
 }

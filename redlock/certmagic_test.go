@@ -23,3 +23,19 @@ func TestCertLocks_UnlockSparesSuccessor(t *testing.T) {
 		locktest.WantErr(t, locks.Unlock(t.Context(), "a"), nil)
 	})
 }
+
+func TestCertLocks_LockFailsIfLeaseEndsWhileWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		locks, second := &CertLocks{Client: fake.Client()}, make(chan error)
+		locktest.WantErr(t, locks.Lock(t.Context(), "a"), nil)
+		fake.Lose("a")
+		go func() { second <- locks.Lock(t.Context(), "a") }()
+		synctest.Wait()
+		fake.Lose("a")
+		locktest.WantErr(t, locks.Unlock(t.Context(), "a"), redlock.ErrLeaseLost)
+		locktest.WantErr(t, <-second, redlock.ErrLeaseLost)
+		locktest.WantErr(t, locks.Lock(t.Context(), "a"), nil)
+		locktest.WantErr(t, locks.Unlock(t.Context(), "a"), nil)
+	})
+}

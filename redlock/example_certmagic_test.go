@@ -23,6 +23,10 @@ func (c *CertLocks) Lock(ctx context.Context, name string) error {
 	}
 	select {
 	case c.slot(name) <- lease: // waits for the Unlock of a goroutine that has lost its lease
+		if lease.Context().Err() != nil { // this lease has ended meanwhile too
+			<-c.slot(name)
+			return context.Cause(lease.Context())
+		}
 		return nil
 	case <-ctx.Done():
 		return errors.Join(ctx.Err(), lease.Release(ctx))

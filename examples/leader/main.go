@@ -54,12 +54,12 @@ func follow(ctx context.Context, planner *redlock.Mutex) {
 
 // plan runs while this host leads. It may be called again later.
 func plan(ctx context.Context) error {
-	for {
+	for ctx.Err() == nil { // after a pause, the timer below can fire although the lock is lost
 		fmt.Println("this host leads, and plans the next second")
 		select {
 		case <-ctx.Done(): // the program stops, or the lock was lost
-			return ctx.Err()
 		case <-time.After(time.Second):
 		}
 	}
+	return ctx.Err()
 }

@@ -63,6 +63,10 @@ func pay(w http.ResponseWriter, r *http.Request) {
 	case <-r.Context().Done(): // the client has gone, or the lock was lost
 		http.Error(w, "try again", http.StatusServiceUnavailable)
 	case <-time.After(2 * time.Second):
+		if r.Context().Err() != nil { // after a pause, the timer can fire although the lock is lost
+			http.Error(w, "try again", http.StatusServiceUnavailable)
+			return
+		}
 		fmt.Fprintln(w, "paid order", r.PathValue("id"))
 	}
 }

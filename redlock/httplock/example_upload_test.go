@@ -11,6 +11,19 @@ import (
 	"github.com/redquorum/locks/redlock/httplock"
 )
 
+// contextWriter checks its context before each write. After a pause, a read can return before it is interrupted.
+type contextWriter struct {
+	ctx context.Context
+	dst io.Writer
+}
+
+func (w contextWriter) Write(p []byte) (int, error) {
+	if err := context.Cause(w.ctx); err != nil {
+		return 0, err
+	}
+	return w.dst.Write(p)
+}
+
 // uploadTo returns a handler that copies the request's body to dst, and stops reading if the lease is lost.
 func uploadTo(dst io.Writer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -19,7 +32,7 @@ func uploadTo(dst io.Writer) http.HandlerFunc {
 			defer close(interrupted)
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // each wrapper of w needs an Unwrap method
 		})
-		_, err := io.Copy(dst, r.Body)
+		_, err := io.Copy(contextWriter{r.Context(), dst}, r.Body)
 		if !stop() {
 			<-interrupted // w must not be used after the handler has returned
 			return        // after a lost lease, the middleware responds with 503

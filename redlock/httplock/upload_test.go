@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -55,4 +57,22 @@ func TestUploadExample_StopsReadingAfterLoss(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestUploadExample_WritesNothingAfterPause(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock, writes := new(locktest.FakeClock), 0
+		report := cl.ClientWithClock(clock).Mutex("report")
+		lock := httplock.Middleware(func(*http.Request) redlock.Locker { return report },
+			httplock.WithLogger(slog.New(slog.DiscardHandler)))
+		handler := lock(uploadTo(onWrite(func() {
+			writes++
+			clock.Advance(time.Minute)
+		})))
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/", iotest.OneByteReader(strings.NewReader("report"))))
+		if writes != 1 || w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%d writes and status %d, want 1 and 503", writes, w.Code)
+		}
+	})
 }

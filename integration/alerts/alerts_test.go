@@ -140,18 +140,16 @@ scrape_configs: [{job_name: app, static_configs: [{targets: [%q]}]}]
 `, strings.TrimPrefix(app.URL, "http://")), 0o600))
 
 	addr := "127.0.0.1:" + redistest.FreePort(t)
-	log := &redistest.Log{}
 	cmd := exec.Command("prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address="+addr)
-	cmd.Stdout, cmd.Stderr = log, log
-	must(t, cmd.Start())
+	process := redistest.StartProcess(t, cmd)
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // nobody needs the data
-		_ = cmd.Wait()
+		process.Kill() // nobody needs the data
 		if t.Failed() {
-			t.Log(log)
+			t.Log(process.Log())
 		}
 	})
+	process.WaitUp(func() bool { return redistest.IsListening(addr) })
 	return server("http://" + addr)
 }
 

@@ -64,18 +64,15 @@ func startServer(t *testing.T, data, peer string) *server {
 		"--wsrep-node-address="+s.addr, "--wsrep-cluster-address=gcomm://"+peer,
 		"--wsrep-provider-options=gcache.size=16M;gmcast.listen_addr=tcp://"+s.addr+";ist.recv_addr="+freeAddr())
 	s.cmd.Env = append(os.Environ(), "PATH="+scripts+":"+os.Getenv("PATH"), "POSITION_FILE="+filepath.Join(data, "..", "position"))
-	var log redistest.Log
-	s.cmd.Stderr = &log
-	must(t, s.cmd.Start())
+	process := redistest.StartProcess(t, s.cmd)
 	t.Cleanup(func() {
-		_ = s.cmd.Process.Kill()
-		_ = s.cmd.Wait()
+		process.Kill()
 		if t.Failed() {
-			t.Logf("the log of %s:\n%s", s.addr, &log)
+			t.Logf("the log of %s:\n%s", s.addr, process.Log())
 		}
 	})
 	s.admin = open(t, s.dsn)
-	redistest.Eventually(t, "the server is synced", func() bool { return s.status(t, "wsrep_local_state_comment") == "Synced" })
+	process.WaitUp(func() bool { return s.status(t, "wsrep_local_state_comment") == "Synced" })
 	return s
 }
 

@@ -21,15 +21,10 @@ func Start(tb testing.TB) (dsn string) {
 	socket := redistest.Socket(tb)
 	// Without grant tables, the server can start in an empty folder. mariadb-install-db would take longer than
 	// everything else.
-	server := exec.Command("mariadbd", "--no-defaults", "--user=root", "--datadir="+tb.TempDir(), "--socket="+socket,
+	cmd := exec.Command("mariadbd", "--no-defaults", "--user=root", "--datadir="+tb.TempDir(), "--socket="+socket,
 		"--skip-networking", "--skip-grant-tables", "--innodb-flush-log-at-trx-commit=0")
-	if err := server.Start(); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		_ = server.Process.Kill() // nobody needs the data
-		_ = server.Wait()
-	})
+	server := redistest.StartProcess(tb, cmd)
+	tb.Cleanup(server.Kill) // nobody needs the data
 
 	dsn = "root@unix(" + socket + ")/"
 	db, err := sql.Open("mysql", dsn)
@@ -37,6 +32,6 @@ func Start(tb testing.TB) (dsn string) {
 		tb.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
-	redistest.Eventually(tb, "MariaDB is up", func() bool { return db.PingContext(tb.Context()) == nil })
+	server.WaitUp(func() bool { return db.PingContext(tb.Context()) == nil })
 	return dsn
 }

@@ -39,9 +39,7 @@ func Start(tb testing.TB) (dsn string) {
 	}
 	server := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-k", dir, "-c", "listen_addresses=", "-c", "fsync=off")
 	server.Dir, server.SysProcAttr = dir, owner
-	if err := server.Start(); err != nil {
-		tb.Fatal(err)
-	}
+	process := redistest.StartProcess(tb, server)
 	tb.Cleanup(func() {
 		_ = server.Process.Signal(syscall.SIGINT) // ends all sessions, and then the server
 		_ = server.Wait()
@@ -53,7 +51,7 @@ func Start(tb testing.TB) (dsn string) {
 		tb.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
-	redistest.Eventually(tb, "PostgreSQL is up", func() bool { return db.PingContext(tb.Context()) == nil })
+	process.WaitUp(func() bool { return db.PingContext(tb.Context()) == nil })
 	return dsn
 }
 

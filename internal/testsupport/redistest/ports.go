@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Packages are tested in parallel, and a killed server must get its port back, so each process reserves a block of
@@ -51,4 +52,14 @@ func tryListen(port int) net.Listener {
 		return nil
 	}
 	return l
+}
+
+// IsListening reports whether a server accepts TCP connections at addr.
+func IsListening(addr string) bool {
+	conn, err := net.DialTimeout("tcp", addr, time.Second)
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
+	return true
 }

@@ -62,7 +62,7 @@ type Server struct {
 	wrapper []string // command prefix, such as "ip netns exec NAME"
 	args    []string
 	config  string // the path of its configuration file, if any
-	cmd     *exec.Cmd
+	cmd     *Process
 
 	frozen atomic.Bool
 }
@@ -127,11 +127,8 @@ func (s *Server) Restart() {
 		host, port, _ := net.SplitHostPort(s.Addr)
 		args = []string{"redis-server", "--bind", host, "--port", port, "--save", "", "--appendonly", "no", "--dir", s.tb.TempDir()}
 	}
-	args = slices.Concat(s.wrapper, args, supportedArgs(s.args))
-	s.cmd = exec.Command(args[0], args[1:]...)
-	if err := s.cmd.Start(); err != nil {
-		s.tb.Fatal(err)
-	}
+	args = slices.Concat(s.wrapper, args, requiredArgs(version()), supportedArgs(s.args))
+	s.cmd = StartProcess(s.tb, exec.Command(args[0], args[1:]...))
 }
 
 // Reboot kills the server, starts it with further arguments, which override earlier ones, and waits until it is up.
@@ -155,10 +152,13 @@ func (s *Server) EditConfig(edit func(text string) string) {
 	}
 }
 
-// WaitUp waits until the server replies to PING, if only with an authentication error.
+// WaitUp waits until the server replies to PING, if only with an authentication error. See [Process.WaitUp].
 func (s *Server) WaitUp() {
 	s.tb.Helper()
-	Eventually(s.tb, "redis-server on "+s.Addr+" is up", func() bool {
+	s.cmd.WaitUp(func() bool {
+		if !IsListening(s.Addr) { // go-redis would log its failed dials
+			return false
+		}
 		err := s.DB.Ping(context.Background()).Err()
 		return err == nil || strings.HasPrefix(err.Error(), "NOAUTH") || strings.HasPrefix(err.Error(), "WRONGPASS")
 	})
@@ -167,8 +167,7 @@ func (s *Server) WaitUp() {
 // Kill sends SIGKILL to the server, if it is running, and waits for it to exit.
 func (s *Server) Kill() {
 	if s.cmd != nil {
-		_ = s.cmd.Process.Kill()
-		_ = s.cmd.Wait()
+		s.cmd.Kill()
 		s.cmd = nil
 		s.frozen.Store(false)
 	}

@@ -1,6 +1,7 @@
 package redistest
 
 import (
+	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
@@ -12,6 +13,17 @@ var version = sync.OnceValue(func() string {
 	out, _ := exec.Command("redis-server", "--version").Output() // such as Redis server v=7.0.15 sha=…
 	return string(out)
 })
+
+// requiredArgs returns the arguments that a server of that version needs. Since Redis 8.12, a cluster node without TLS
+// starts only with this option, which older servers and Valkey reject.
+func requiredArgs(version string) []string {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "Redis server v=%d.%d", &major, &minor)
+	if major > 8 || major == 8 && minor >= 12 {
+		return []string{"--cluster-bus-port-protected-mode", "no"}
+	}
+	return nil
+}
 
 // supportedArgs drops arguments that an old server neither supports nor needs: channel permissions on Redis 6.0, and
 // the --enable options before 7.0.

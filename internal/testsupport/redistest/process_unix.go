@@ -20,3 +20,12 @@ func (s *Server) Thaw() {
 	}
 	s.frozen.Store(false)
 }
+
+// reapIfExited reports whether the process has exited. It does not block.
+func (p *Process) reapIfExited() bool {
+	if pid, _ := syscall.Wait4(p.Process.Pid, nil, syscall.WNOHANG, nil); pid <= 0 {
+		return false
+	}
+	_ = p.Process.Release() // its PID can now be reused, and must get no signal
+	return true
+}

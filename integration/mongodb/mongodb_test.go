@@ -37,7 +37,7 @@ func TestTxFenced_PreventsSecondPayment(t *testing.T) {
 		"control: $inc changes nothing": {checks: math.Inf(1), want: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			uri := startServer(t)
+			uri := startServer(t).uri
 			paused, resume := context.WithCancel(t.Context())
 			defer resume()
 			old := open(t, uri, nil)
@@ -66,7 +66,7 @@ func TestTxFenced_PreventsSecondPayment(t *testing.T) {
 
 // The server aborts the transaction of a paused group, as it would after a minute, and the driver repeats it.
 func TestTxFenced_RejectsRepeatedTransaction(t *testing.T) {
-	db := open(t, startServer(t), nil)
+	db := open(t, startServer(t).uri, nil)
 	err := TxFenced(t.Context(), db, []string{"account", "invoice"}, oldToken, func(ctx context.Context) error {
 		if err := payOnce(db)(ctx); err != nil {
 			return err
@@ -82,7 +82,7 @@ func TestTxFenced_RejectsRepeatedTransaction(t *testing.T) {
 
 // The lease of a group expires while its holder is paused. The next holder of one member has only read so far.
 func TestTxFenced_RejectsExpiredLeaseOfGroup(t *testing.T) {
-	db := open(t, startServer(t), nil)
+	db := open(t, startServer(t).uri, nil)
 	client := locktest.OpenURLs(t, redistest.URLs(redistest.Start(t, 3)), redlock.WithNodeTimeout(time.Second))
 	onlyRead := func(context.Context) error { return nil }
 	old, err := client.Group([]string{"account", "invoice"}, redlock.WithTTL(3*time.Second)).Acquire(t.Context())
@@ -100,8 +100,45 @@ func TestTxFenced_RejectsExpiredLeaseOfGroup(t *testing.T) {
 	wantPayments(t, db, 1)
 }
 
+// Left to itself, the driver repeats a failed server selection for two minutes, even after the context has ended.
+func TestTxFenced_HonorsDeadlineWithoutServer(t *testing.T) {
+	s := startServer(t)
+	s.Kill()
+	db := open(t, s.uri, nil) // an earlier client might start the transaction on a dead connection, and then abort it
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	began := time.Now()
+	err := TxFenced(ctx, db, invoice, oldToken, payOnce(db))
+	wantGivenUp(ctx, t, err, time.Since(began))
+}
+
+// The abort ignores the context, and waits for the server selection timeout.
+func TestTxFenced_ReturnsIfServerDiesInTransaction(t *testing.T) {
+	s := startServer(t)
+	db := open(t, s.uri+"&serverSelectionTimeoutMS=5000", nil)
+	ctx, cancel := context.WithCancel(t.Context()) // on a slow machine, a deadline could pass before fn runs
+	defer cancel()
+	var killed time.Time
+	err := TxFenced(ctx, db, invoice, oldToken, func(ctx context.Context) error {
+		s.Kill()
+		killed = time.Now()
+		time.AfterFunc(2*time.Second, cancel)
+		return payOnce(db)(ctx)
+	})
+	wantGivenUp(ctx, t, err, time.Since(killed))
+}
+
+// wantGivenUp checks that a call has returned its context's error, before the driver's default timeout for one server
+// selection.
+func wantGivenUp(ctx context.Context, t *testing.T, err error, took time.Duration) {
+	t.Helper()
+	if err == nil || !errors.Is(err, ctx.Err()) || took >= 30*time.Second {
+		t.Errorf("got %v after %v, want the context's error within seconds", err, took)
+	}
+}
+
 func TestTxFenced_RefusesMisuse(t *testing.T) {
-	db := open(t, startServer(t), nil)
+	db := open(t, startServer(t).uri, nil)
 	if TxFenced(t.Context(), db, nil, oldToken, payOnce(db)) == nil {
 		t.Error("a call without names succeeded")
 	}
@@ -129,31 +166,34 @@ func wantPayments(t *testing.T, db *mongo.Database, want int64) {
 	}
 }
 
+type server struct {
+	*redistest.Process
+	uri string
+}
+
 // startServer starts a replica set of one member, which stops when the test finishes.
-func startServer(t *testing.T) (uri string) {
+func startServer(t *testing.T) server {
 	t.Helper()
 	redistest.Tool(t, "mongod")
 	port := redistest.FreePort(t)
-	server := exec.Command("mongod", "--replSet=test", "--bind_ip=127.0.0.1", "--port="+port, "--nounixsocket", "--dbpath="+t.TempDir())
-	must(t, server.Start())
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
-	uri = "mongodb://127.0.0.1:" + port + "/?directConnection=true"
-	db := open(t, uri, nil)
+	cmd := exec.Command("mongod", "--replSet=test", "--bind_ip=127.0.0.1", "--port="+port, "--nounixsocket", "--dbpath="+t.TempDir())
+	s := server{redistest.StartProcess(t, cmd), "mongodb://127.0.0.1:" + port + "/?directConnection=true"}
+	t.Cleanup(s.Kill)
+	s.WaitUp(func() bool { return redistest.IsListening("127.0.0.1:" + port) })
+	db := open(t, s.uri, nil)
+	s.WaitUp(func() bool { return db.Client().Ping(t.Context(), nil) == nil })
 	must(t, db.Client().Database("admin").RunCommand(t.Context(), bson.M{"replSetInitiate": bson.M{}}).Err())
 	for _, name := range []string{"fencing_tokens", "payments"} {
-		redistest.Eventually(t, "MongoDB accepts writes", func() bool { return db.CreateCollection(t.Context(), name) == nil })
+		s.WaitUp(func() bool { return db.CreateCollection(t.Context(), name) == nil })
 	}
-	return uri
+	return s
 }
 
 func open(t *testing.T, uri string, monitor *event.CommandMonitor) *mongo.Database {
 	t.Helper()
 	client, err := mongo.Connect(options.Client().ApplyURI(uri).SetMonitor(monitor))
 	must(t, err)
-	t.Cleanup(func() { _ = client.Disconnect(context.WithoutCancel(t.Context())) })
+	t.Cleanup(func() { _ = client.Disconnect(t.Context()) }) // canceled by then, so it waits for no dead server
 	return client.Database("shop")
 }
 

@@ -35,6 +35,9 @@ func TxFenced(ctx context.Context, db *mongo.Database, names []string, token fen
 	raise := bson.M{"$max": bson.M{"token": token}, "$inc": bson.M{"checks": 1}}
 	upsert := options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)
 	_, err = session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
+		if err := ctx.Err(); err != nil { // the driver's retries ignore ctx
+			return nil, err
+		}
 		for _, name := range names {
 			var highest struct{ Token fencing.Token }
 			if err := tokens.FindOneAndUpdate(ctx, bson.M{"_id": name}, raise, upsert).Decode(&highest); err != nil {

@@ -72,5 +72,5 @@ jobs:
         with:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
-      - run: go test ./testing/fakelock ./fencing/...
+      - run: go test ./testing/fakelock ./fencing/... ./cmd/redlock/internal/supervise
       - run: go -C integration test ./portable

@@ -12,8 +12,7 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// startEvicting starts an application on a small server with the default eviction policy of managed services. The
-// config can override its size.
+// startEvicting starts an application on a small server with the default eviction policy of managed services.
 func startEvicting(t *testing.T, config string) (*application, deployment) {
 	t.Helper()
 	s := redistest.StartConfigured(t, "maxmemory 8mb\nmaxmemory-policy volatile-lru\nuser "+applicationUser+"\n"+config)
@@ -99,11 +98,12 @@ func TestEvictionAdvice_WorksWithoutCache(t *testing.T) {
 	d.run(t, "redlock doctor")
 }
 
-// The locks move from a full cache, which keeps evicting, to a server of their own.
+// The locks move from a full cache, which keeps evicting, to a server of their own. The cache needs no persistence
+// for that: the test's locks are long only so that none expires.
 func TestSharingAServer_LocksLeaveCache(t *testing.T) {
 	t.Parallel()
 	procedure := section(t, "Adding and removing masters")
-	app, d := startEvicting(t, "maxmemory 32mb") // Redis 6 takes 10 MB of it to turn persistence on
+	app, d := startEvicting(t, "")
 	cacheURL, ownURL := d.urls[0], "redis://"+startMasters(t, 1)[0].Addr
 	must(t, app.fillCache(t, "before"))
 	stopCaching := app.keepCaching(t)
@@ -111,7 +111,9 @@ func TestSharingAServer_LocksLeaveCache(t *testing.T) {
 	acquire(t, onCache.Mutex("old"))
 
 	d = deployment{urls: []string{cacheURL, ownURL}, env: procedure.find(t, "`(REDLOCK_\\w+=\\w+)`")}
-	addToFile(app.server, follow(t, app.server, section(t, "Turning persistence on")))
+	if condition := procedure.find(t, `#turning-persistence-on\)([^.]*)`)[0]; !text(condition).has("long") {
+		addToFile(app.server, follow(t, app.server, section(t, "Turning persistence on")))
+	}
 	onBoth := d.await(t, procedure)
 	failures := d.output(t, procedure.commands(t)[1]).find(t, `(?m)^FAILURE: \S+ (.*)`)
 	if expected := procedure.find(t, "(?s)#sharing-a-server.*?`(.*?)`")[:1]; !slices.Equal(failures, expected) {
@@ -128,5 +130,9 @@ func TestSharingAServer_LocksLeaveCache(t *testing.T) {
 
 	must(t, stopCaching())
 	must(t, app.check(t))
+	if !text(app.server.DB.Info(t.Context(), "persistence").Val()).has("aof_enabled:0") {
+		t.Error("the move has turned the cache's appendonly on")
+	}
+	runOn(t, app.server, "SAVE") // as an orderly shutdown would
 	must(t, app.checkAfterRestart(t))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redquorum/locks/internal/quorum"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -37,16 +38,16 @@ func (h *History) checkGranted() {
 	}
 	if !slices.ContainsFunc(h.acquisitions, func(a *acquisition) bool {
 		gaveUp := a.hasDeadline || errors.Is(a.err, redlock.ErrClosed)
-		return a.granted != 0 || gaveUp || !h.plan.keptQuorum(a.client, a.called, a.refused) || h.timedOutOnSlowMaster(a)
+		return a.granted != 0 || gaveUp || !h.plan.keptQuorum(a.client, a.called, a.refused) || h.neededSlowMaster(a)
 	}) {
 		h.violatef("I9: all %d callers were refused a free lock; the first: %v", len(h.acquisitions), h.acquisitions[0].err)
 	}
 }
 
-// timedOutOnSlowMaster reports whether the last attempt of a would have won with the votes of slow masters, and kept its
-// grants until they timed out: the limit "Latency". Its competitors can run out of retries meanwhile. The caller holds
-// mu.
-func (h *History) timedOutOnSlowMaster(a *acquisition) bool {
+// neededSlowMaster reports whether the last attempt of a would have won with the votes of slow masters, which timed out,
+// or were not awaited after an earlier timeout: the limit "Latency". While one caller waits for such a master, it keeps
+// its grants, and its competitors can run out of retries. The caller holds mu.
+func (h *History) neededSlowMaster(a *acquisition) bool {
 	e, ok := errors.AsType[*redlock.Error](a.err)
 	if !ok || !errors.Is(e, redlock.ErrUndecided) {
 		return false
@@ -56,10 +57,10 @@ func (h *History) timedOutOnSlowMaster(a *acquisition) bool {
 		switch {
 		case v.Vote == redlock.VoteGranted:
 			granted++
-		case errors.Is(v.Err, errTimeout) && h.plan.faultEnd(a.refused, a.client, i, Slow) > 0:
+		case (errors.Is(v.Err, errTimeout) || errors.Is(v.Err, quorum.ErrUnresponsive)) && h.plan.faultEnd(a.refused, a.client, i, Slow) > 0:
 			late++
 		}
 	}
-	quorum := h.plan.quorumOf(a.client)
-	return granted < quorum && granted+late >= quorum
+	needed := h.plan.quorumOf(a.client)
+	return granted < needed && granted+late >= needed
 }

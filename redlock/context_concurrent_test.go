@@ -111,7 +111,7 @@ func TestContext_AwaitsCancellationInProgress(t *testing.T) {
 // Several callers nest the same leases in different orders, and check their contexts while the leases expire.
 func TestContext_ConcurrentChecksOfNestedLeases(t *testing.T) {
 	const callers, checkersPerCaller = 4, 8
-	rnd, checks := randtest.New(t), slices.Sorted(maps.Keys(contextChecks))
+	rnd, checks := randtest.New(t), slices.Sorted(maps.Keys(locktest.ContextChecks))
 	for range locktest.Size(500, 50) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 			clock, rec := new(locktest.FakeClock), new(locktest.Recorder)
@@ -126,7 +126,7 @@ func TestContext_ConcurrentChecksOfNestedLeases(t *testing.T) {
 			checkUntilExpiry := func(ctx context.Context, check string) {
 				for expired := false; !expired; runtime.Gosched() {
 					expired = anyExpired()
-					if canceled := contextChecks[check](ctx); expired && !canceled || canceled && !anyExpired() {
+					if canceled := locktest.ContextChecks[check](ctx); expired && !canceled || canceled && !anyExpired() {
 						t.Errorf("%s: canceled: %t, but a lease has expired: %t", check, canceled, expired)
 					}
 				}

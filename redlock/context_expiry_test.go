@@ -3,32 +3,15 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
-	"github.com/redquorum/locks/redlock/httplock"
 )
-
-// contextChecks are the ways in which a holder finds out whether its context is canceled.
-var contextChecks = map[string]func(ctx context.Context) (canceled bool){
-	"Err":   func(ctx context.Context) bool { return ctx.Err() != nil },
-	"Done":  func(ctx context.Context) bool { return await.IsClosed(ctx.Done()) },
-	"Cause": func(ctx context.Context) bool { return context.Cause(ctx) != nil },
-	"WithTimeout": func(ctx context.Context) bool {
-		ctx, cancel := context.WithTimeout(ctx, time.Hour)
-		defer cancel()
-		return ctx.Err() != nil
-	},
-}
 
 type workFunc = func(ctx context.Context) error
 
@@ -49,22 +32,9 @@ var contextSources = map[string]func(ctx context.Context, c *redlock.Client, l r
 			_ = work(lease.Context())
 		}
 	},
-	"httplock": func(ctx context.Context, _ *redlock.Client, l redlock.Locker, work workFunc) {
-		lock := httplock.Middleware(func(*http.Request) redlock.Locker { return l }, httplock.WithLogger(slog.New(slog.DiscardHandler)))
-		handler := lock(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _ = work(r.Context()) }))
-		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/", http.NoBody))
-	},
 	"outer lease": func(ctx context.Context, c *redlock.Client, l redlock.Locker, work workFunc) {
 		_ = redlock.Do(ctx, l, func(ctx context.Context) error { return redlock.Do(ctx, c.Mutex("inner", longTTL), work) })
 	},
-}
-
-// allKinds returns a factory for every primitive, including the shared ones.
-func allKinds() map[string]locktest.Factory {
-	kinds := maps.Clone(locktest.ExclusiveKinds)
-	kinds["reader"] = func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Reader() }
-	kinds["three permits"] = func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Semaphore("a", 3, o...) }
-	return kinds
 }
 
 // runEachSource calls f with each kind of lease context, in a subtest. Advancing the clock fires no timer.
@@ -89,19 +59,11 @@ func runEachSource(t *testing.T, newLock locktest.Factory, f func(ctx context.Co
 }
 
 func TestContext_ReportsExpiryBeforeTimer(t *testing.T) {
-	for kind, newLock := range allKinds() {
-		for check, isCanceled := range contextChecks {
+	for kind, newLock := range locktest.AllKinds() {
+		for check, isCanceled := range locktest.ContextChecks {
 			t.Run(kind+"/"+check, func(t *testing.T) {
 				runEachSource(t, newLock, func(ctx context.Context, t *testing.T, clock *locktest.FakeClock) {
-					clock.Advance(locktest.Validity(ttl) - time.Nanosecond)
-					if isCanceled(ctx) {
-						t.Fatalf("canceled before the deadline: %v", context.Cause(ctx))
-					}
-					clock.Advance(time.Nanosecond)
-					if !isCanceled(ctx) {
-						t.Fatal("not canceled at the deadline")
-					}
-					locktest.WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
+					locktest.WantCanceledAfter(ctx, t, clock, locktest.Validity(ttl), isCanceled)
 				})
 			})
 		}
@@ -110,9 +72,9 @@ func TestContext_ReportsExpiryBeforeTimer(t *testing.T) {
 
 // Only the client's clock advances, so the lock is free only if it has been released.
 func TestContext_EndsLeaseAsTimerDoes(t *testing.T) {
-	checks := maps.Clone(contextChecks)
+	checks := maps.Clone(locktest.ContextChecks)
 	checks["only the timer"] = func(context.Context) bool { return false }
-	for kind, newLock := range allKinds() {
+	for kind, newLock := range locktest.AllKinds() {
 		for name, check := range checks {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

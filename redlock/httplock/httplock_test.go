@@ -414,3 +414,26 @@ func TestMiddleware_UndecidedIsNoConflict(t *testing.T) {
 		})
 	}
 }
+
+func TestMiddleware_ReportsExpiryBeforeTimer(t *testing.T) {
+	const ttl = time.Minute
+	for kind, newLock := range locktest.AllKinds() {
+		for check, isCanceled := range locktest.ContextChecks {
+			t.Run(kind+"/"+check, func(t *testing.T) {
+				locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+					clock, ran, w := new(locktest.FakeClock), false, httptest.NewRecorder()
+					lock := newLock(cl.ClientWithClock(clock).Client, redlock.WithTTL(ttl))
+					locked := httplock.Middleware(func(*http.Request) redlock.Locker { return lock },
+						httplock.WithLogger(slog.New(slog.DiscardHandler)))
+					locked(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+						ran = true
+						locktest.WantCanceledAfter(r.Context(), t, clock, locktest.Validity(ttl), isCanceled)
+					})).ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", http.NoBody))
+					if !ran || w.Code != http.StatusServiceUnavailable {
+						t.Errorf("the handler ran: %t; status %d, want 503", ran, w.Code)
+					}
+				})
+			})
+		}
+	}
+}

@@ -34,6 +34,14 @@ var ExclusiveKinds = map[string]Factory{
 	"writer":     func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Writer() },
 }
 
+// AllKinds returns a factory for every primitive, including the shared ones.
+func AllKinds() map[string]Factory {
+	kinds := maps.Clone(ExclusiveKinds)
+	kinds["reader"] = func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Reader() }
+	kinds["three permits"] = func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.Semaphore("a", 3, o...) }
+	return kinds
+}
+
 // FairKinds lists the keys of [ExclusiveKinds] that serve waiters in FIFO order.
 var FairKinds = []string{"fair", "fair group", "one permit", "writer"}
 

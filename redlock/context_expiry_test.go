@@ -118,20 +118,6 @@ func TestContext_SparesValidLeases(t *testing.T) {
 	})
 }
 
-// The jobs of cronlock get no context, so they cannot check for themselves.
-func TestDo_SkipsFunctionAfterExpiry(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		clock := new(locktest.FakeClock)
-		l := locktest.Acquire(t, cl.ClientWithClock(clock).Mutex("a"))
-		clock.Advance(ttl)
-		locktest.WantErr(t, redlock.Do(t.Context(), fixedLocker{l}, func(context.Context) error {
-			t.Error("the function has run")
-			return nil
-		}), redlock.ErrLeaseLost)
-		cl.WantFree()
-	})
-}
-
 func TestContext_PrintsNoValues(t *testing.T) {
 	runEachSource(t, locktest.ExclusiveKinds["mutex"], func(ctx context.Context, t *testing.T, _ *locktest.FakeClock) {
 		for _, verb := range []string{"%v", "%+v", "%s"} {

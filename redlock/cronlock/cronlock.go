@@ -153,19 +153,15 @@ func newWrapper[J interface{ Run() }](l redlock.Locker, delayed bool, report fun
 }
 
 func runLocked(l redlock.Locker, delayed bool, job interface{ Run() }) (ran bool, err error) {
-	run := func(ctx context.Context) error {
-		if err := context.Cause(ctx); errors.Is(err, redlock.ErrLeaseLost) { // the job has no context to check
-			return err
-		}
+	run := func(context.Context) error {
 		ran = true
 		job.Run()
 		return nil
 	}
-	if delayed {
-		err = redlock.Do(context.Background(), l, run)
-	} else {
-		_, err = redlock.TryDo(context.Background(), l, run)
+	if !delayed {
+		return redlock.TryDo(context.Background(), l, run)
 	}
+	err = redlock.Do(context.Background(), l, run)
 	return ran, err
 }
 

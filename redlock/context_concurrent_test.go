@@ -66,7 +66,7 @@ func TestContext_KeepCanEndLeaseWhileObserversChange(t *testing.T) {
 		var all sync.WaitGroup
 		detach := c.ObserveWith(func(ctx context.Context) context.Context {
 			all.Go(change)
-			time.Sleep(20 * ms) // lets the change start to wait for this function
+			redistest.Eventually(t, name+" waits for this function", func() bool { return redlock.IsChangingObservers(c) })
 			clock.Advance(time.Hour)
 			var canceled atomic.Bool
 			all.Go(func() { canceled.Store(ctx.Err() != nil) })

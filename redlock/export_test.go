@@ -6,3 +6,12 @@ import "time"
 func WithFailoverLag(lag time.Duration) ClientOption {
 	return clientOption(func(c *clientConfig) { c.failoverLag = lag })
 }
+
+// IsChangingObservers reports whether a call that adds or detaches an observer is in progress.
+func IsChangingObservers(c *Client) bool {
+	if !c.observers.keepMu.TryRLock() {
+		return true
+	}
+	c.observers.keepMu.RUnlock()
+	return false
+}

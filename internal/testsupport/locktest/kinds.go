@@ -52,7 +52,7 @@ func ConflictingPairs() map[string][2]func(c *redlock.Client, o ...redlock.Optio
 		newLock := ExclusiveKinds[kind]
 		pairs[kind] = [2]Factory{newLock, newLock}
 	}
-	reader := func(c *redlock.Client, o ...redlock.Option) redlock.Locker { return c.RWMutex("a", o...).Reader() }
+	reader := AllKinds()["reader"]
 	pairs["reader before a writer"] = [2]Factory{reader, ExclusiveKinds["writer"]}
 	pairs["writer before a reader"] = [2]Factory{ExclusiveKinds["writer"], reader}
 	return pairs

@@ -50,12 +50,18 @@ func useAfterFlush(t *testing.T, c *redlock.Client, lock redlock.Locker, servers
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
+	health := func() error { _, err := c.Health(ctx); return err }
 	var l *redlock.Lease
 	run("acquire", func() (err error) { l, err = lock.TryAcquire(ctx); return err })
 	run("extend", func() error { return l.Extend(ctx, time.Minute) })
+	if step == "verify" {
+		// A flush that overtakes the acquire on a lagging master leaves the lease on a bare majority, where Verify may
+		// report an outage. Health returns only after every master has replied to the earlier calls.
+		run("await all masters", health)
+	}
 	run("verify", func() error { return l.Verify(ctx) })
 	run("release", func() error { return l.Release(ctx) })
-	run("health", func() error { _, err := c.Health(ctx); return err })
+	run("health", health)
 }
 
 func TestScriptFlush_DetachReportsLostLock(t *testing.T) {

@@ -35,6 +35,9 @@ type History struct {
 	failedAt   map[route]time.Duration // when a batch last failed
 	lostQuorum map[int]time.Duration   // by client: when failed batches last left it without a quorum
 
+	orphanExpiry         []time.Duration // by master: when the last ticket left by a late message expires
+	orphansBlockedQuorum bool            // at some time, too few masters were free of such tickets
+
 	fallbacks     map[quarantineID]fallback // see recordCheck
 	closeTimedOut []bool                    // by client
 	hasVoted      []bool                    // by master
@@ -146,6 +149,9 @@ func (h *History) recordVote(l *link, sent time.Duration, op *node.Op, v node.Vo
 	}
 	if op.Ticket != nil {
 		h.recordTicket(l.node, op, v)
+		if h.now()-sent > h.plan.timeout() {
+			h.recordLateTicket(l.node, op)
+		}
 	}
 }
 

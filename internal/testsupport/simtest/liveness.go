@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/quorum"
 )
 
 // recordTicket tracks when a waiter's queue position is settled on a majority. The caller holds mu.
@@ -25,6 +26,22 @@ func (h *History) recordTicket(master int, op *node.Op, v node.Vote) {
 	}
 	if a.settled == 0 && masters >= h.plan.quorumOf(a.client) {
 		a.settled = h.now()
+	}
+}
+
+// recordLateTicket tracks a ticket that arrived after its timeout. If its waiter has left by then, it is orphaned and
+// may block the master until it expires. The caller holds mu.
+func (h *History) recordLateTicket(master int, op *node.Op) {
+	a := h.byWaiter[op.Ticket.Waiter]
+	if a == nil || a.isWaiting() || op.Kind == node.Dequeue {
+		return
+	}
+	h.orphanExpiry[master] = h.now() + node.TicketTTL
+	hasExpired := func(expiry time.Duration) bool { return expiry <= h.now() }
+	for client := range h.plan.Clients {
+		if !quorum.Majority(h.orphanExpiry[:h.plan.nodesOf(client)], hasExpired) {
+			h.orphansBlockedQuorum = true
+		}
 	}
 }
 
@@ -191,7 +208,7 @@ func (h *History) idleBound() time.Duration {
 		return time.Duration(2+h.plan.Nodes) * h.plan.timeout()
 	case h.plan.Loss > heavyLoss:
 		return maxBackoff
-	case lossy != faulty && h.plan.toleratesFailure(): // orphaned tickets exist only on a minority
+	case lossy != faulty && h.plan.toleratesFailure() && !h.orphansBlockedQuorum:
 		return 2300 * time.Millisecond
 	case troubled:
 		return node.TicketTTL + maxDelay

@@ -56,7 +56,7 @@ func newHistory(p *Plan) *History {
 	h := &History{
 		plan: p, start: time.Now(), byTTL: map[time.Duration]*acquisition{}, byWaiter: map[string]*acquisition{},
 		byHolder: map[string]*acquisition{}, slots: map[string][]int{},
-		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{},
+		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{}, orphanExpiry: make([]time.Duration, p.Nodes),
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{}, closeTimedOut: make([]bool, len(p.Clients)),
 		fallbacks: map[quarantineID]fallback{}, store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
 	}

@@ -1,7 +1,10 @@
 package redistest
 
 import (
+	"errors"
+	"io"
 	"net"
+	"os"
 	"strconv"
 	"sync"
 	"testing"
@@ -54,12 +57,18 @@ func tryListen(port int) net.Listener {
 	return l
 }
 
-// IsListening reports whether a server accepts TCP connections at addr.
+// IsListening reports whether a server accepts TCP connections at addr. It waits for the server to close the probe
+// connection, which a test that counts connections would otherwise see.
 func IsListening(addr string) bool {
 	conn, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
 		return false
 	}
-	_ = conn.Close()
-	return true
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		_ = tcp.CloseWrite()
+	}
+	_, err = io.Copy(io.Discard, conn)
+	return !errors.Is(err, os.ErrDeadlineExceeded)
 }

@@ -30,6 +30,17 @@ func TestStart_ReportsEarlyExit(t *testing.T) {
 	}
 }
 
+// Tests count a server's connections right after WaitUp.
+func TestWaitUp_LeavesOneConnection(t *testing.T) {
+	s := Start(t, 1)[0]
+	for range 500 {
+		s.WaitUp()
+		if clients := s.DB.ClientList(t.Context()).Val(); strings.Count(clients, "\n") != 1 {
+			t.Fatalf("want only the connection of s.DB, got:\n%s", clients)
+		}
+	}
+}
+
 func TestRequiredArgs_OnlyForNewRedis(t *testing.T) {
 	for version, want := range map[string]bool{
 		"Redis server v=7.0.15 sha=0": false,

@@ -142,6 +142,12 @@ var lockMutants = []mutant{
 		"if !a.extension.Ready(now.Sub(a.at), a.minWait) {", "if now.IsZero() {",
 		test(redlock, "TestAutoExtend_NoHeadOfLineBlocking")},
 
+	{"names: a lock keeps the caller's strings", redlock + "lockspec.go",
+		"strings.Clone(name)", "name",
+		test(redlock, "TestLock_CopiesNames")},
+	{"names: a group writes the caller's slice", redlock + "mutex.go",
+		"names = slices.Clone(names)", "",
+		test(redlock, "TestGroup_DoesNotWriteCallersSlice")},
 	{"client: logging is synchronous", "internal/dispatch/logger.go",
 		"l.records.Put(record)", "l.records.Handle(record)",
 		test(redlock, "TestLog_HungLoggerDoesNotDelayExpiry")},

@@ -7,8 +7,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/await"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -70,6 +72,20 @@ func TestContext_ReportsExpiryBeforeTimer(t *testing.T) {
 	}
 }
 
+func TestContext_ReportsMaxHoldBeforeTimer(t *testing.T) {
+	const maxHold = ttl / 2
+	newLock := func(c *redlock.Client, _ ...redlock.Option) redlock.Locker {
+		return c.Mutex("a", redlock.WithMaxHold(maxHold))
+	}
+	for check, isCanceled := range locktest.ContextChecks {
+		t.Run(check, func(t *testing.T) {
+			runEachSource(t, newLock, func(ctx context.Context, t *testing.T, clock *locktest.FakeClock) {
+				locktest.WantCanceledAfter(ctx, t, clock, maxHold, isCanceled)
+			})
+		})
+	}
+}
+
 // Only the client's clock advances, so the lock is free only if it has been released.
 func TestContext_EndsLeaseAsTimerDoes(t *testing.T) {
 	checks := maps.Clone(locktest.ContextChecks)
@@ -115,6 +131,27 @@ func TestContext_SparesValidLeases(t *testing.T) {
 		locktest.WantErr(t, context.Cause(inner.Context()), nil)
 		locktest.WantErr(t, context.Cause(middle.Context()), redlock.ErrLeaseLost)
 		locktest.WantErr(t, context.Cause(outer.Context()), nil)
+	})
+}
+
+// Both leases have expired. The first check ends the inner one, and the second finds that it has ended.
+func TestContext_CheckStopsAtFirstEndedLease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		clock := new(locktest.FakeClock)
+		c := cl.ClientWithClock(clock)
+		outer := locktest.Acquire(t, c.Mutex("outer")).Context()
+		inner, err := c.Mutex("inner").Acquire(outer)
+		locktest.WantErr(t, err, nil)
+		synctest.Wait()
+		outerDone := outer.Done()
+		clock.Advance(ttl)
+		for range 2 {
+			locktest.WantErr(t, inner.Context().Err(), context.Canceled)
+			if await.IsClosed(outerDone) {
+				t.Fatal("checking the inner context has ended the outer lease")
+			}
+		}
+		locktest.WantErr(t, context.Cause(outer), redlock.ErrLeaseLost)
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -219,6 +221,61 @@ func TestDo_PropagatesCancellation(t *testing.T) {
 		})
 		locktest.WantErr(t, body, context.Canceled, locktest.Not(redlock.ErrLeaseLost))
 		cl.WantFree()
+	})
+}
+
+// The release waits for the calls that are in flight on the lease. Goroutines that the function has left running must
+// not work on meanwhile.
+func TestDo_CancelsContextBeforeRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		var leftover sync.WaitGroup
+		defer leftover.Wait()
+		locktest.WantErr(t, redlock.Do(t.Context(), c.Mutex("a"), func(ctx context.Context) error {
+			c.Inject(func(*node.Op) locktest.Fault { return locktest.Fault{Delay: locktest.NodeTimeout / 2} })
+			l, _ := redlock.FromContext(ctx)
+			leftover.Go(func() { _ = l.Verify(t.Context()) })
+			leftover.Go(func() {
+				locktest.WantElapsed(t, 0, func() { <-ctx.Done() })
+				if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
+					t.Errorf("cause %v, want %v", cause, context.Canceled)
+				}
+			})
+			synctest.Wait()
+			return nil
+		}), nil)
+	})
+}
+
+// longLivedContext is never canceled. It counts the contexts that are registered for its cancellation.
+type longLivedContext struct {
+	context.Context
+	done     chan struct{}
+	children atomic.Int32
+}
+
+func (c *longLivedContext) Done() <-chan struct{} { return c.done }
+
+// AfterFunc is how package context registers a child with a parent that it has not made.
+func (c *longLivedContext) AfterFunc(func()) (stop func() bool) {
+	c.children.Add(1)
+	return func() bool { return c.children.Add(-1) >= 0 }
+}
+
+func TestDo_UnregistersFromCallersContext(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		m, ctx := cl.Client().Mutex("a"), &longLivedContext{Context: t.Context(), done: make(chan struct{})}
+		locktest.WantErr(t, redlock.Do(ctx, m, func(context.Context) error {
+			if ctx.children.Load() == 0 {
+				t.Error("the function's context is not registered")
+			}
+			return nil
+		}), nil)
+		endsEarly := hookedLocker{m, func(l *redlock.Lease) error { return l.Release(ctx) }}
+		locktest.WantErr(t, redlock.Do(ctx, endsEarly, locktest.Noop), redlock.ErrReleased)
+		if n := ctx.children.Load(); n != 0 {
+			t.Errorf("%d contexts are still registered", n)
+		}
 	})
 }
 

@@ -142,6 +142,9 @@ func (m mutant) run(seed uint64) (string, error) {
 	if bytes.Contains(out, []byte("did not end")) {
 		return "a schedule that does not end", nil
 	}
+	if bytes.Contains(out, []byte("from outside bubble")) { // a fatal error, so no test is reported as failed
+		return "a crash outside a synctest bubble", nil
+	}
 	if f := testFailure.FindSubmatch(out); f != nil {
 		return string(f[1]), nil
 	}

@@ -3,6 +3,7 @@ package manual_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,114 +11,196 @@ import (
 	"github.com/redquorum/locks/redlock"
 )
 
-// A majorityLoss is a service whose lease is stored only on the masters that are about to be lost.
+// A majorityLoss is a deployment that is about to lose a majority of its masters. Its locks last an hour, which exceeds
+// WithMaxTTL, so no quarantine waits them out:
+//
+//   - "job" has a running holder, and is on no survivor.
+//   - "staging" is the detached lock of a build.
+//   - "nightly" is the minimum hold of a finished job.
 type majorityLoss struct {
-	procedure       text
+	deployment
+	steps           []string
 	lost, survivors []*redistest.Server
-	deployment      deployment
 	client          *redlock.Client
-	lease           *redlock.Lease
+	running         *redlock.Lease
+	handle          string // of the build
 }
 
-// runMajorityLoss calls f for two of three and three of five masters. A survivor also serves an application.
+// runMajorityLoss calls f in a subtest for each size of the loss. A survivor also serves an application.
 func runMajorityLoss(t *testing.T, f func(t *testing.T, m *majorityLoss)) {
 	t.Helper()
 	procedure := text(section(t, "Adding and removing masters").find(t, `(?s)(\*\*If a majority .*)`)[0])
-	for _, n := range []int{3, 5} {
-		t.Run(fmt.Sprint(n/2+1, " of ", n), func(t *testing.T) {
+	steps := procedure.find(t, `(?m)^\d\. (.*(?:\n +.*)*)`)
+	if len(steps) != 3 {
+		t.Fatalf("the tests follow three steps, but the manual has %q", steps)
+	}
+	for _, size := range []struct{ lost, all int }{{2, 3}, {3, 5}, {3, 3}} {
+		t.Run(fmt.Sprint(size.lost, " of ", size.all), func(t *testing.T) {
 			t.Parallel()
-			shared := redistest.StartConfigured(t, durable, applicationArgs...)
-			app, servers := startApplication(t, shared), append(startMasters(t, n-1), shared)
-			m := &majorityLoss{
-				procedure: procedure, lost: servers[:n/2+1], survivors: servers[n/2+1:],
-				deployment: deployment{urls: redistest.URLs(servers)},
+			m := &majorityLoss{steps: steps, lost: startMasters(t, size.lost)}
+			var app *application
+			if n := size.all - size.lost; n > 0 {
+				shared := redistest.StartConfigured(t, durable, applicationArgs...)
+				app, m.survivors = startApplication(t, shared), append(startMasters(t, n-1), shared)
 			}
-			must(t, m.deployment.await(t, procedure).Close())
-			m.client = m.deployment.open(t, redlock.WithTTL(maxTTL()), redlock.WithNodeTimeout(time.Second))
-			for _, s := range m.survivors { // a rival's attempt makes them refuse
-				must(t, s.DB.Set(t.Context(), "lock:job", "rival", 0).Err())
-			}
-			m.lease = acquire(t, m.client.Mutex("job"))
-			for _, s := range m.survivors {
-				must(t, s.DB.Del(t.Context(), "lock:job").Err())
-			}
+			m.startJobs(t)
 			f(t, m)
-			must(t, app.check(t))
-			must(t, app.checkAfterRestart(t))
+			if app != nil {
+				must(t, app.check(t))
+				must(t, app.checkAfterRestart(t))
+			}
 		})
 	}
 }
 
-func (m *majorityLoss) kill(t *testing.T) {
+// runWithEachAddress is like runMajorityLoss, for empty servers at the old addresses and at new ones. f gets the function
+// that starts them, which is step 2.
+func runWithEachAddress(t *testing.T, f func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T))) {
+	t.Helper()
+	for name, startServers := range map[string]func(*majorityLoss, *testing.T){
+		"old addresses": (*majorityLoss).startAtOldAddresses,
+		"new addresses": (*majorityLoss).startAtNewAddresses,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runMajorityLoss(t, func(t *testing.T, m *majorityLoss) { f(t, m, startServers) })
+		})
+	}
+}
+
+func (m *majorityLoss) startJobs(t *testing.T) {
+	t.Helper()
+	servers := slices.Concat(m.lost, m.survivors)
+	m.deployment = deployment{urls: redistest.URLs(servers), env: []string{"REDLOCK_MAX_TTL=" + maxTTL().String()}}
+	m.client = m.awaitMasters(t)
+
+	for _, s := range m.survivors { // a rival's attempt makes them refuse
+		must(t, s.DB.Set(t.Context(), "lock:job", "rival", 0).Err())
+	}
+	m.running = acquire(t, m.client.Mutex("job"))
+	var err error
+	m.handle, err = acquire(t, m.client.Mutex("staging")).Detach(t.Context())
+	must(t, err)
+	must(t, acquire(t, m.client.Mutex("nightly", redlock.WithTTL(time.Minute), redlock.WithMinHold(time.Hour))).Release(t.Context()))
+	for _, s := range servers { // each call has returned at a quorum
+		redistest.Eventually(t, s.Addr+" has the locks", func() bool {
+			return len(s.Keys("lock:staging")) > 0 && strings.HasPrefix(s.DB.Get(t.Context(), "lock:nightly").Val(), "released:")
+		})
+	}
+	redistest.Eventually(t, "all masters have answered the running holder", func() bool {
+		nodes, _ := m.client.Health(t.Context())
+		return !slices.ContainsFunc(nodes, func(h redlock.NodeHealth) bool { return h.Err != nil })
+	})
+	for _, s := range m.survivors {
+		must(t, s.DB.Del(t.Context(), "lock:job").Err())
+	}
+}
+
+// loseMasters kills the majority. The build then ends, and cannot release its lock.
+func (m *majorityLoss) loseMasters(t *testing.T) {
 	t.Helper()
 	for _, s := range m.lost {
 		s.Kill()
 	}
-	wantRefused(t, m.client.Mutex("other"), redlock.ErrNoQuorum)
-}
-
-// newList returns a deployment with the survivors, and empty servers at new addresses.
-func (m *majorityLoss) newList(t *testing.T) deployment {
-	t.Helper()
-	return deployment{urls: redistest.URLs(slices.Concat(m.survivors, startMasters(t, len(m.lost))))}
-}
-
-// wantSuccessor checks that client gets the lock only after the old lease, and with a higher token.
-func (m *majorityLoss) wantSuccessor(t *testing.T, client *redlock.Client) {
-	t.Helper()
-	next := acquire(t, client.Mutex("job"))
-	if left := m.lease.Validity(); left > 0 {
-		t.Errorf("the lock has a new holder, but the old lease is valid for %v", left)
-	}
-	if next.Token() <= m.lease.Token() {
-		t.Errorf("token %d follows %d", next.Token(), m.lease.Token())
+	if code, out := m.try(t, "redlock unlock --handle "+m.handle+" staging"); code != 69 {
+		t.Fatalf("unlock without a quorum: exit code %d\n%s", code, out)
 	}
 }
 
-// Clients keep running, and a rival asks for the lock as soon as the empty servers start.
-func TestLostMajority_SameAddresses(t *testing.T) {
-	t.Parallel()
-	runMajorityLoss(t, func(t *testing.T, m *majorityLoss) {
-		m.kill(t)
-		for _, s := range m.lost {
-			s.Restart()
+// stopClients is step 1.
+func (m *majorityLoss) stopClients(t *testing.T) {
+	t.Helper()
+	text(m.steps[0]).find(t, `(stop all clients)`)
+	_ = m.client.Close() // it cannot release its lock
+}
+
+func (m *majorityLoss) startAtOldAddresses(*testing.T) {
+	for _, s := range m.lost {
+		s.Restart()
+	}
+}
+
+func (m *majorityLoss) startAtNewAddresses(t *testing.T) {
+	t.Helper()
+	m.urls = redistest.URLs(slices.Concat(m.survivors, startMasters(t, len(m.lost))))
+}
+
+// awaitMasters is the first part of step 3. It returns a new client.
+func (m *majorityLoss) awaitMasters(t *testing.T) *redlock.Client {
+	t.Helper()
+	return m.await(t, text(m.steps[2]))
+}
+
+// releaseFinishedJobs is the second part of step 3. It uses the command that the step links to.
+func (m *majorityLoss) releaseFinishedJobs(t *testing.T) {
+	t.Helper()
+	mark := text(m.steps[2]).find(t, "except those that `list` marks as `(\\w+)`")[0]
+	release := section(t, "Listing locks").find(t, `(?m)^(redlock list .* \| sh)$`)[0]
+	for row := range strings.Lines(string(m.output(t, "redlock list"))) {
+		if name, _, _ := strings.Cut(row, " "); (name == "staging" || name == "nightly") && !strings.Contains(row, mark) {
+			m.run(t, strings.Replace(release, "export:*", name, 1))
 		}
-		m.wantSuccessor(t, m.deployment.open(t, redlock.WithTTL(maxTTL()), redlock.WithNodeTimeout(time.Second)))
-		m.deployment.await(t, m.procedure)
-		acquire(t, m.client.Mutex("other"))
+	}
+}
+
+func TestLostMajority_Recovers(t *testing.T) {
+	t.Parallel()
+	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T)) {
+		m.loseMasters(t)
+		m.stopClients(t)
+		startServers(m, t)
+		client := m.awaitMasters(t)
+		if len(m.survivors) > 0 { // the new masters have copied the lock of the finished build
+			wantHeld(t, client.Mutex("staging"))
+		}
+		m.releaseFinishedJobs(t)
+
+		next := acquire(t, client.Mutex("job"))
+		if left := m.running.Validity(); left > 0 {
+			t.Errorf("the lock has a new holder, but the old lease is valid for %v", left)
+		}
+		if next.Token() <= m.running.Token() {
+			t.Errorf("token %d follows %d", next.Token(), m.running.Token())
+		}
+		m.run(t, "redlock lock --for 1h --wait 0 staging")
+		if len(m.survivors) > 0 {
+			wantHeld(t, client.Mutex("nightly"))
+		} else {
+			acquire(t, client.Mutex("nightly"))
+		}
 	})
 }
 
-func TestLostMajority_NewAddresses(t *testing.T) {
+// This control shows why step 1 stops all clients.
+func TestLostMajority_RunningHolderOverlapsWithSuccessor(t *testing.T) {
 	t.Parallel()
-	runMajorityLoss(t, func(t *testing.T, m *majorityLoss) {
-		m.kill(t)
-		_ = m.client.Close() // it cannot release its lock
-		d := m.newList(t)
-		m.wantSuccessor(t, d.await(t, m.procedure))
-		if long { // the quarantine has outlasted the old client's card
-			d.run(t, "redlock doctor")
-		}
+	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T)) {
+		m.loseMasters(t)
+		startServers(m, t)
+		client := m.awaitMasters(t)
+		m.releaseFinishedJobs(t)
+		acquire(t, client.Mutex("job"))
+		must(t, m.running.Context().Err())
 	})
 }
 
-// This control shows why all clients must stop first.
+// This control shows why step 2 warns of an old client that still runs.
 func TestLostMajority_ForgottenClientIsSecondHolder(t *testing.T) {
 	t.Parallel()
 	runMajorityLoss(t, func(t *testing.T, m *majorityLoss) {
 		for _, s := range m.lost {
 			s.Freeze()
 		}
-		d := m.newList(t)
-		current := acquire(t, d.await(t, m.procedure).Mutex("job"))
-		if long {
+		m.startAtNewAddresses(t)
+		current := acquire(t, m.awaitMasters(t).Mutex("report"))
+		if long { // the quarantine has outlasted the old client's card
 			wantRefused(t, m.client.Mutex("other"), redlock.ErrNoQuorum)
-			d.run(t, "redlock doctor") // it does not see that client
+			m.run(t, "redlock doctor") // it does not see that client
 		}
 		for _, s := range m.lost {
 			s.Thaw()
 		}
-		acquire(t, m.client.Mutex("job"))
+		acquire(t, m.client.Mutex("report"))
 		must(t, current.Verify(t.Context()))
 	})
 }

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -249,29 +247,15 @@ func TestLease_SuspendCountsTowardMaxHold(t *testing.T) {
 	})
 }
 
-// pausingClock pauses its caller after a given number of readings.
-type pausingClock struct {
-	drift.Plain
-	readings atomic.Int64 // until the pause
-}
-
-func (c *pausingClock) Since(start drift.Instant) time.Duration {
-	elapsed := c.Plain.Since(start)
-	if c.readings.Add(-1) == 0 {
-		time.Sleep(60 * ms) // ends before the scheduler's next check
-	}
-	return elapsed
-}
-
 // I4: wherever an acquire or extension is paused, the pause does not postpone the lease's end.
 func TestLease_PauseDoesNotDelayCancellation(t *testing.T) {
 	for reading := range int64(20) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-			clock := &pausingClock{}
+			clock := new(interruptingClock)
 			c := cl.ClientWithClock(clock, redlock.WithTTL(time.Second))
 			locktest.Acquire(t, c.Mutex("other", redlock.WithTTL(time.Hour))) // keeps the scheduler running
 			time.Sleep(110 * ms)
-			clock.readings.Store(reading)
+			clock.interruptAt(reading, func() { time.Sleep(60 * ms) }) // ends before the scheduler's next check
 			l := locktest.Acquire(t, c.Mutex("a"))
 			if clock.readings.Load() > 0 {
 				locktest.WantErr(t, l.Extend(t.Context(), time.Second), nil)

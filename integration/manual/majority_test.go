@@ -53,17 +53,13 @@ func runMajorityLoss(t *testing.T, f func(t *testing.T, m *majorityLoss)) {
 	}
 }
 
-// runWithEachAddress is like runMajorityLoss, for empty servers at the old addresses and at new ones. f gets the function
-// that starts them, which is step 2.
-func runWithEachAddress(t *testing.T, f func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T))) {
+// runWithEachAddress calls runMajorityLoss for empty servers at the old addresses, and at new ones.
+func runWithEachAddress(t *testing.T, f func(t *testing.T, m *majorityLoss, newAddresses bool)) {
 	t.Helper()
-	for name, startServers := range map[string]func(*majorityLoss, *testing.T){
-		"old addresses": (*majorityLoss).startAtOldAddresses,
-		"new addresses": (*majorityLoss).startAtNewAddresses,
-	} {
+	for name, newAddresses := range map[string]bool{"old addresses": false, "new addresses": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runMajorityLoss(t, func(t *testing.T, m *majorityLoss) { f(t, m, startServers) })
+			runMajorityLoss(t, func(t *testing.T, m *majorityLoss) { f(t, m, newAddresses) })
 		})
 	}
 }
@@ -82,15 +78,11 @@ func (m *majorityLoss) startJobs(t *testing.T) {
 	m.handle, err = acquire(t, m.client.Mutex("staging")).Detach(t.Context())
 	must(t, err)
 	must(t, acquire(t, m.client.Mutex("nightly", redlock.WithTTL(time.Minute), redlock.WithMinHold(time.Hour))).Release(t.Context()))
-	for _, s := range servers { // each call has returned at a quorum
+	for _, s := range servers { // calls return at a quorum, but reach each master in order
 		redistest.Eventually(t, s.Addr+" has the locks", func() bool {
 			return len(s.Keys("lock:staging")) > 0 && strings.HasPrefix(s.DB.Get(t.Context(), "lock:nightly").Val(), "released:")
 		})
 	}
-	redistest.Eventually(t, "all masters have answered the running holder", func() bool {
-		nodes, _ := m.client.Health(t.Context())
-		return !slices.ContainsFunc(nodes, func(h redlock.NodeHealth) bool { return h.Err != nil })
-	})
 	for _, s := range m.survivors {
 		must(t, s.DB.Del(t.Context(), "lock:job").Err())
 	}
@@ -114,15 +106,16 @@ func (m *majorityLoss) stopClients(t *testing.T) {
 	_ = m.client.Close() // it cannot release its lock
 }
 
-func (m *majorityLoss) startAtOldAddresses(*testing.T) {
+// startEmptyServers is step 2.
+func (m *majorityLoss) startEmptyServers(t *testing.T, newAddresses bool) {
+	t.Helper()
+	if newAddresses {
+		m.urls = redistest.URLs(slices.Concat(m.survivors, startMasters(t, len(m.lost))))
+		return
+	}
 	for _, s := range m.lost {
 		s.Restart()
 	}
-}
-
-func (m *majorityLoss) startAtNewAddresses(t *testing.T) {
-	t.Helper()
-	m.urls = redistest.URLs(slices.Concat(m.survivors, startMasters(t, len(m.lost))))
 }
 
 // awaitMasters is the first part of step 3. It returns a new client.
@@ -145,10 +138,10 @@ func (m *majorityLoss) releaseFinishedJobs(t *testing.T) {
 
 func TestLostMajority_Recovers(t *testing.T) {
 	t.Parallel()
-	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T)) {
+	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, newAddresses bool) {
 		m.loseMasters(t)
 		m.stopClients(t)
-		startServers(m, t)
+		m.startEmptyServers(t, newAddresses)
 		client := m.awaitMasters(t)
 		if len(m.survivors) > 0 { // the new masters have copied the lock of the finished build
 			wantHeld(t, client.Mutex("staging"))
@@ -174,9 +167,9 @@ func TestLostMajority_Recovers(t *testing.T) {
 // This control shows why step 1 stops all clients.
 func TestLostMajority_RunningHolderOverlapsWithSuccessor(t *testing.T) {
 	t.Parallel()
-	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, startServers func(*majorityLoss, *testing.T)) {
+	runWithEachAddress(t, func(t *testing.T, m *majorityLoss, newAddresses bool) {
 		m.loseMasters(t)
-		startServers(m, t)
+		m.startEmptyServers(t, newAddresses)
 		client := m.awaitMasters(t)
 		m.releaseFinishedJobs(t)
 		acquire(t, client.Mutex("job"))
@@ -191,7 +184,7 @@ func TestLostMajority_ForgottenClientIsSecondHolder(t *testing.T) {
 		for _, s := range m.lost {
 			s.Freeze()
 		}
-		m.startAtNewAddresses(t)
+		m.startEmptyServers(t, true)
 		current := acquire(t, m.awaitMasters(t).Mutex("report"))
 		if long { // the quarantine has outlasted the old client's card
 			wantRefused(t, m.client.Mutex("other"), redlock.ErrNoQuorum)

@@ -12,7 +12,7 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-// The holder installs or deletes venv/job while another run waits. system/job comes later in PATH.
+// The holder installs or deletes venv/bin/job while another run waits. system/bin/job comes later in PATH.
 func TestRun_LooksUpCommandAfterWait(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -22,18 +22,18 @@ func TestRun_LooksUpCommandAfterWait(t *testing.T) {
 		stdout  string
 	}{
 		"installed":                {command: "job", stdout: "venv\n"},
-		"installed, run by env":    {command: "env venv/job", stdout: "venv\n"},
-		"deleted":                  {command: "venv/job", deletes: true, code: cli.ExitNotFound},
+		"installed, run by env":    {command: "env venv/bin/job", stdout: "venv\n"},
+		"deleted":                  {command: "venv/bin/job", deletes: true, code: cli.ExitNotFound},
 		"deleted, with a namesake": {command: "job", deletes: true, stdout: "system\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers, dir := redistest.Start(t, 1), t.TempDir()
 			install := func(where string) {
-				if err := os.Mkdir(filepath.Join(dir, where), 0o700); err != nil {
+				if err := os.MkdirAll(filepath.Join(dir, where, "bin"), 0o700); err != nil {
 					t.Fatal(err)
 				}
-				clitest.WriteScript(t, filepath.Join(dir, where, "job"), "echo "+where)
+				clitest.WriteScript(t, filepath.Join(dir, where, "bin", "job"), "echo "+where)
 			}
 			install("system")
 			if tt.deletes {
@@ -41,7 +41,7 @@ func TestRun_LooksUpCommandAfterWait(t *testing.T) {
 			}
 			nodes := redistest.URLs(servers)
 			release := clitest.HoldLock(t, nodes, "app")
-			script := `PATH="$PWD/venv:$PWD/system:$PATH" exec redlock run --min-hold 1m app -- ` + tt.command
+			script := `PATH="$PWD/venv/bin:$PWD/system/bin:$PATH" exec redlock run --min-hold 1m app -- ` + tt.command
 			r := &clitest.Process{T: t, Cmd: clitest.Script(dir, nodes, script)}
 			r.Cmd.Stdout, r.Cmd.Stderr = &r.Stdout, &r.Stderr
 			r.Start()

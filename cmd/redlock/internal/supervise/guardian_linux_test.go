@@ -29,11 +29,7 @@ func startStep(t *testing.T, nodes []string, name, script string) (r *clitest.Pr
 	// The script can run before redlock has told the guardian of it. redlock reaps orphans only after that.
 	_ = syscall.Kill(orphan, syscall.SIGKILL)
 	redistest.Eventually(t, "redlock reaps an orphan", func() bool { return syscall.Kill(orphan, 0) != nil })
-	t.Cleanup(func() {
-		if isRunning(step) {
-			_ = syscall.Kill(step, syscall.SIGKILL)
-		}
-	})
+	killAfterTest(t, step)
 	return r, step
 }
 
@@ -45,6 +41,15 @@ func readPID(t *testing.T, path string) int {
 		t.Fatal(err)
 	}
 	return pid
+}
+
+func killAfterTest(t *testing.T, pid int) {
+	t.Helper()
+	t.Cleanup(func() {
+		if isRunning(pid) {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	})
 }
 
 // isRunning reports whether a process exists and is not a zombie.

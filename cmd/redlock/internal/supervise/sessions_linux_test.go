@@ -29,14 +29,9 @@ func startScript(t *testing.T, server *redistest.Server, script string) (r *clit
 	r.Cmd.Env, r.Cmd.Stderr = append(r.Cmd.Env, "INVOCATION_ID=1"), &r.Stderr
 	r.Start()
 	redistest.Eventually(t, "the step runs", clitest.Exists(path+".pid"))
-	step, daemon := readPID(t, path+".pid"), readPID(t, path+".daemon.pid")
-	t.Cleanup(func() {
-		for _, pid := range []int{step, daemon} {
-			if isRunning(pid) {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-			}
-		}
-	})
+	step = readPID(t, path+".pid")
+	killAfterTest(t, step)
+	killAfterTest(t, readPID(t, path+".daemon.pid"))
 	return r, step
 }
 

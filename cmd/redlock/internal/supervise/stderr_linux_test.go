@@ -55,12 +55,7 @@ func TestRun_ReleasesWhileStderrIsBlocked(t *testing.T) {
 			r.Start()
 			_ = write.Close()
 			redistest.Eventually(t, "the step runs", clitest.Exists(pidFile))
-			pid := readPID(t, pidFile)
-			t.Cleanup(func() {
-				if isRunning(pid) {
-					_ = syscall.Kill(pid, syscall.SIGKILL)
-				}
-			})
+			killAfterTest(t, readPID(t, pidFile))
 
 			clitest.AwaitFree(t, servers, "job")
 			stderr, err := io.ReadAll(read)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/testsupport/fencingtest"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 )
 
 func TestMemoryGuard(t *testing.T) {
@@ -23,6 +24,17 @@ func TestMemoryGuard_ZeroValue(t *testing.T) {
 	}
 	if err := guard.Check(t.Context(), "a", 1); !errors.Is(err, fencing.ErrStale) {
 		t.Fatalf("lower token: %v, want ErrStale", err)
+	}
+}
+
+func TestMemoryGuard_CopiesName(t *testing.T) {
+	t.Parallel()
+	guard := fencing.NewMemoryGuard()
+	for _, token := range []fencing.Token{2, 3} { // updating a map's entry stores its key again
+		name, overwrite := locktest.RequestString("report")
+		locktest.WantErr(t, guard.Check(t.Context(), name, token), nil)
+		overwrite()
+		locktest.WantErr(t, guard.Check(t.Context(), "report", token-1), fencing.ErrStale)
 	}
 }
 

@@ -3,18 +3,13 @@ package redlock_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"unsafe"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
-
-// requestString returns a copy of s that overwrite changes in place, as Fiber does once a handler has returned.
-func requestString(s string) (borrowed string, overwrite func()) {
-	buffer := []byte(s)
-	return unsafe.String(&buffer[0], len(buffer)), func() { buffer[0] = '#' }
-}
 
 func TestLock_CopiesNames(t *testing.T) {
 	for kind, newLock := range map[string]func(c *redlock.Client, name string) redlock.Locker{
@@ -29,7 +24,7 @@ func TestLock_CopiesNames(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				rec := new(locktest.Recorder)
 				c := cl.Client(redlock.WithKeyPrefix(""), redlock.WithObserver(rec.Observe)).Client // the name is the key
-				name, overwrite := requestString("order")
+				name, overwrite := locktest.RequestString("order")
 				l := locktest.Acquire(t, newLock(c, name))
 				overwrite()
 				locktest.Release(t, l)
@@ -51,7 +46,7 @@ func TestLock_CopiesNames(t *testing.T) {
 func TestLock_CopiesNameIntoValidationError(t *testing.T) {
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
-		name, overwrite := requestString("order")
+		name, overwrite := locktest.RequestString("order")
 		locks := []redlock.Locker{c.Mutex(name, redlock.WithTTL(-1)), c.Semaphore(name, 0)}
 		overwrite()
 		for _, lock := range locks {
@@ -60,6 +55,37 @@ func TestLock_CopiesNameIntoValidationError(t *testing.T) {
 				t.Errorf("got %v, want an error that names the lock", err)
 			}
 		}
+	})
+}
+
+func TestOptions_CopyLabels(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		longest := strings.Repeat("a", 100)
+		label, overwrite := locktest.RequestString(longest)
+		clientLabel, lockLabel := redlock.WithLabel(label), redlock.WithLockLabel(label)
+		overwrite()
+		for option, m := range map[string]*redlock.Mutex{
+			"WithLabel":     cl.Client(clientLabel).Mutex("a"),
+			"WithLockLabel": cl.Client().Mutex("b", lockLabel),
+		} {
+			locktest.Acquire(t, m)
+			status, err := m.Inspect(t.Context())
+			locktest.WantErr(t, err, nil)
+			if len(status.Holders) != 1 || status.Holders[0].Label != longest {
+				t.Errorf("%s: holders %+v, want one with the original label", option, status.Holders)
+			}
+		}
+	})
+}
+
+// A service may open a client for a tenant during that tenant's first request.
+func TestOptions_CopyKeyPrefix(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		prefix, overwrite := locktest.RequestString("tenant")
+		c := cl.Client(redlock.WithKeyPrefix(prefix))
+		overwrite()
+		locktest.Acquire(t, c.Mutex("order"))
+		locktest.WantTry(t, cl.Client(redlock.WithKeyPrefix("tenant")).Mutex("order"), redlock.ErrHeld)
 	})
 }
 

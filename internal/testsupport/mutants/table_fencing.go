@@ -2,6 +2,12 @@ package main
 
 // fencingMutants cover the guards in storage.
 var fencingMutants = []mutant{
+	{"memory guard: it keeps the caller's string", fencing + "memory.go",
+		"strings.Clone(name)", `strings.TrimPrefix(name, "")`,
+		test(fencing, "TestMemoryGuard_CopiesName")},
+	{"sql guard: it keeps the caller's string", fencing + "sql.go",
+		"strings.Clone(name)", "name",
+		test(fencing, "TestSQLGuard_CopiesTableName")},
 	{"sql guard: it ignores a rollback at SHOW CREATE TABLE", fencing + "sql.go",
 		"case IsConflict(err):", "case false:",
 		test(fencing, "TestCheckTxQuery_ReportsConflictInAnyStatement")},

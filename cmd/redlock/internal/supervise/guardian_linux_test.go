@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -104,5 +105,39 @@ func TestGuardian_ReapedBeforeExit(t *testing.T) {
 	r.Wait()
 	if guardian == 0 || syscall.Kill(guardian, 0) == nil {
 		t.Errorf("the guardian %d remains", guardian)
+	}
+}
+
+// runWithoutGuardian runs a command under a copy of redlock that loses its execute permission while it waits for the lock,
+// and so cannot start its guardian.
+func runWithoutGuardian(t *testing.T, nodes []string, command string) *clitest.Process {
+	t.Helper()
+	r := &clitest.Process{T: t, Cmd: clitest.Command(nodes, "run", "job", "--", command)}
+	program, _ := clitest.TempPath(t, clitest.RedlockName)
+	if out, err := exec.Command("cp", r.Cmd.Path, program).CombinedOutput(); err != nil { // os.WriteFile risks ETXTBSY
+		t.Fatalf("%v: %s", err, out)
+	}
+	r.Cmd.Path, r.Cmd.Stderr = program, &r.Stderr
+	release := clitest.HoldLock(t, nodes, "job")
+	r.Start()
+	if err := os.Chmod(program, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	return r
+}
+
+// Until the command has started, redlock may not catch SIGTTOU, so under stty tostop a warning could stop it.
+func TestGuardian_FailureIsReportedAfterCommandStarts(t *testing.T) {
+	t.Parallel()
+	const warning = "would survive if redlock is killed"
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	runWithoutGuardian(t, nodes, "true").Expect(0, 1, warning)
+
+	unstartable, _ := clitest.TempPath(t, "binary")
+	clitest.WriteFile(t, unstartable, "\x00", 0o700)
+	r := runWithoutGuardian(t, nodes, unstartable)
+	if code := r.Wait(); code != 126 || strings.Contains(r.Stderr.String(), warning) {
+		t.Errorf("exit code %d, stderr %q; want 126, without the warning", code, r.Stderr.String())
 	}
 }

@@ -80,6 +80,9 @@ func (d *site) failOver() {
 	d.masters[0] = replica
 }
 
+// balance puts all masters behind one address, $BALANCED.
+func (d *site) balance() { d.setup.env += " BALANCED=" + redistest.RoundRobin(d.t, d.masters...) }
+
 // run runs a script with the programs of v.
 func (d *site) run(v version, s script) outcome {
 	if s.after != nil {

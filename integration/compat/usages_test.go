@@ -137,6 +137,13 @@ var usages = []usage{
 		{text: `redlock run --node "redis://$A/5?dial_timeout=5s&client_name=cron" other -- true`},
 		{text: `REDLOCK_NODES="redis://$A,$B,$C/3" redlock run job -- true`, code: 64, announced: "`redis://a:1,b:2/3`", until: "e186da0"},
 	}},
+	{"proxy", one, []script{
+		{text: `redlock doctor --node $BALANCED`, after: (*site).balance, prints: "No problems found"},
+	}},
+	{"proxy", three, []script{
+		{text: `redlock doctor --node $BALANCED`, after: (*site).balance, code: 2, prints: "leads to several servers",
+			announced: "leads to several servers", until: "a80d953"},
+	}},
 	{"users", []setup{{3, "", users}}, []script{
 		{text: asLocker + `call 'mutex fair group semaphore reader writer' job acquire extend release health`},
 		{text: asLocker + `redlock run job -- true`},

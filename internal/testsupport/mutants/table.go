@@ -8,6 +8,7 @@ import "slices"
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(
 	lockMutants, contextMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants,
+	commandMutants,
 )
 
 // Directories, relative to the module root.
@@ -26,6 +27,7 @@ const (
 	redlock    = "redlock/"
 	script     = "internal/node/script/"
 	spec       = "spec/"
+	supervise  = "cmd/redlock/internal/supervise/"
 	waitq      = "internal/waitq/"
 )
 

@@ -20,6 +20,12 @@ type SlowProxy struct {
 // NewSlowProxy starts a proxy to target, initially without delay. It stops when the test finishes.
 func NewSlowProxy(tb testing.TB, target string) *SlowProxy {
 	tb.Helper()
+	return NewBalancer(tb, func() string { return target })
+}
+
+// NewBalancer is like [NewSlowProxy], but calls pick for the target of each new connection. The calls are sequential.
+func NewBalancer(tb testing.TB, pick func() string) *SlowProxy {
+	tb.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		tb.Fatal(err)
@@ -36,7 +42,7 @@ func NewSlowProxy(tb testing.TB, target string) *SlowProxy {
 			if err != nil {
 				return
 			}
-			server, err := net.Dial("tcp", target)
+			server, err := net.Dial("tcp", pick())
 			if err != nil {
 				_ = client.Close()
 				continue
@@ -46,6 +52,16 @@ func NewSlowProxy(tb testing.TB, target string) *SlowProxy {
 		}
 	})
 	return p
+}
+
+// RoundRobin returns an address whose connections go to the servers in turn.
+func RoundRobin(tb testing.TB, servers ...*Server) string {
+	tb.Helper()
+	next := 0
+	return NewBalancer(tb, func() string {
+		next++
+		return servers[next%len(servers)].Addr
+	}).Addr
 }
 
 // Set changes the delay. It returns a function that waits until everything read before has been delivered.

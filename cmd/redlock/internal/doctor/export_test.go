@@ -2,6 +2,7 @@ package doctor
 
 const (
 	MinimalACL       = minimalACL
+	ProbePrefix      = probePrefix
 	LatencyThreshold = latencyThreshold
 	ExitWarnings     = int(warning)
 	ExitFailures     = int(failure)

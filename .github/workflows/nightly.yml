@@ -22,6 +22,20 @@ jobs:
         shell: bash # for pipefail
         run: make -s nightly-parts | jq -Rr '"parts=\(split(" "))"' >>"$GITHUB_OUTPUT"
 
+  newest-go:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # .ci/run requires full history
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable # the CI workflow uses the oldest supported version
+          cache: false # the tests run as root, which has its own caches
+      - run: sudo env "PATH=$PATH" bash .ci/run change test
+
   check:
     name: ${{ matrix.part }}
     needs: list

@@ -135,7 +135,8 @@ func TestLock_SaysHowToReleaseAfterSignalInOutage(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
 	r := s.startRepairing()
-	s.do(deny, 0, 1)
+	// Only releases fail. A failed extension would end the command, possibly before the signal arrives.
+	s.do("acl setuser default -del", 0, 1)
 	_ = r.Cmd.Process.Signal(syscall.SIGTERM)
 	r.ExpectText(supervise.ExitSignal+int(syscall.SIGTERM), "the lock may stay for 1h")
 	s.do(allow, 0, 1)

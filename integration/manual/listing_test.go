@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,26 @@ func releaseCommand(t *testing.T, pattern string) string {
 	t.Helper()
 	redistest.Tool(t, "jq")
 	return strings.Replace(section(t, "Listing locks").find(t, `(?m)^(redlock list .* \| sh)$`)[0], "export:*", pattern, 1)
+}
+
+// awaitValue waits until key has a value with the prefix on every server, as a call returns at a quorum.
+func awaitValue(t *testing.T, servers []*redistest.Server, key, prefix string) {
+	t.Helper()
+	for _, s := range servers {
+		redistest.Eventually(t, s.Addr+" has "+key+" with the prefix "+strconv.Quote(prefix), func() bool {
+			value, err := s.DB.Get(t.Context(), key).Result()
+			return err == nil && strings.HasPrefix(value, prefix)
+		})
+	}
+}
+
+// leaveMinimumHold leaves a minimum hold of an hour on every server.
+func leaveMinimumHold(t *testing.T, client *redlock.Client, servers []*redistest.Server, names ...string) {
+	t.Helper()
+	lease := acquire(t, client.Group(names, redlock.WithTTL(time.Minute), redlock.WithMinHold(time.Hour)))
+	awaitValue(t, servers, "lock:"+names[0], "") // the release would cancel an acquire that is still queued
+	must(t, lease.Release(t.Context()))
+	awaitValue(t, servers, "lock:"+names[0], "released:")
 }
 
 func TestListing_ReleaseOfAllLocksSparesMinimumHolds(t *testing.T) {
@@ -30,14 +51,8 @@ func TestListing_ReleaseOfAllLocksSparesMinimumHolds(t *testing.T) {
 	for _, lock := range running {
 		acquire(t, lock)
 	}
-	minHold := []redlock.Option{redlock.WithTTL(time.Minute), redlock.WithMinHold(time.Hour)}
-	must(t, acquire(t, client.Mutex("nightly", minHold...)).Release(t.Context()))
-	must(t, acquire(t, client.Group([]string{"weekly", "monthly"}, minHold...)).Release(t.Context()))
-	for _, s := range servers { // calls return at a quorum, but reach each master in order
-		redistest.Eventually(t, s.Addr+" has the minimum holds", func() bool {
-			return strings.HasPrefix(s.DB.Get(t.Context(), "lock:weekly").Val(), "released:")
-		})
-	}
+	leaveMinimumHold(t, client, servers, "nightly")
+	leaveMinimumHold(t, client, servers, "weekly", "monthly")
 
 	d.run(t, releaseCommand(t, "*"))
 	for _, lock := range running {

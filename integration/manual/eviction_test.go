@@ -81,7 +81,7 @@ func TestEvictionAdvice_SparesCache(t *testing.T) {
 			must(t, app.checkAfterRestart(t))
 		})
 	}
-	t.Run("control: the advice of v1.4.0", func(t *testing.T) {
+	t.Run("control: advice that ignores the cache", func(t *testing.T) {
 		t.Parallel()
 		app, _ := startEvicting(t, "")
 		const advice = "Run CONFIG SET maxmemory-policy noeviction, and set it in the startup configuration too."

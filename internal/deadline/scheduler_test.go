@@ -26,6 +26,7 @@ type fixture struct {
 	clock   suspendClock
 	entries [3]deadline.Entry[int]
 	fired   chan int
+	ticks   atomic.Int64
 }
 
 func newFixture() *fixture {
@@ -33,7 +34,7 @@ func newFixture() *fixture {
 	f.Scheduler = deadline.New(&f.clock, func(i int) {
 		f.Remove(&f.entries[i])
 		f.fired <- i
-	})
+	}, func() { f.ticks.Add(1) })
 	for i := range f.entries {
 		f.entries[i].Value = i
 		f.Add(&f.entries[i], f.clock.Now(), time.Now().Add(time.Duration(i+1)*time.Second))
@@ -92,6 +93,16 @@ func TestScheduler_CloseRejectsOnlyNewEntries(t *testing.T) {
 		}
 		for i := range f.entries {
 			f.expect(t, i, time.Second)
+		}
+	})
+}
+
+func TestScheduler_TicksOnlyWithEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture()
+		time.Sleep(time.Minute)
+		if got := f.ticks.Load(); got != 30 {
+			t.Errorf("%d ticks for entries that lasted 3 s, want 30", got)
 		}
 	})
 }

@@ -44,6 +44,16 @@ func NewMaster(name string) *Master {
 // String returns the master's name.
 func (m *Master) String() string { return m.name }
 
+// RunID returns the ID of the master's process, or "" while it is stopped.
+func (m *Master) RunID() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.down != nil {
+		return ""
+	}
+	return m.store.runID
+}
+
 // Stop kills the master, like SIGKILL: calls in flight are lost and new calls fail. The keys survive, as with
 // appendfsync always.
 func (m *Master) Stop() {

@@ -7,8 +7,8 @@
 // at a time through go-redis. A change to sendQueue affects all of these uses:
 //
 //	queue of                    made by     connection   its own rules
-//	a server                    open        nodeConn
-//	a master behind Sentinels   open        nodeConn     followMaster
+//	a server                    open        nodeConn     heartbeat
+//	a master behind Sentinels   open        nodeConn     heartbeat, followMaster
 //	a user's wrapper            Wrap        clientConn   observePipeline
 //	a whole cluster             Wrap        none         never sends; the router drains it into the queues below
 //	a shard of a user's client  wrapShard   clientConn   withRerouting, observePipeline

@@ -29,6 +29,10 @@ type Link struct {
 	injector  Injector
 	delayed   []*node.Call // FIFO
 	deliverMu sync.Mutex   // serializes the delivery of delayed calls
+
+	watcher node.Watcher // may be nil
+	loginMu sync.Mutex   // serializes the calls to watcher
+	runID   string       // of the process that the link has logged in to, or ""
 }
 
 // Inject applies f to later calls. A nil f heals the link.
@@ -79,14 +83,51 @@ func (l *Link) Serve(ctx context.Context) error {
 
 // Put records the call and delivers it, subject to the injected fault.
 func (l *Link) Put(c *node.Call) {
+	if l.watcher != nil && l.logIn() && l.watcher.HoldsBack(c.Op) {
+		c.Answer(node.NotSent(node.ErrGracePeriod))
+		return
+	}
+	l.send(c)
+}
+
+func (l *Link) faultOf(op *node.Op) Fault {
 	l.mu.Lock()
-	l.log = append(l.log, SentOp{*c.Op, time.Now()})
 	injector := l.injector
 	l.mu.Unlock()
-	var f Fault
-	if injector != nil {
-		f = injector(c.Op)
+	if injector == nil {
+		return Fault{}
 	}
+	return injector(op)
+}
+
+// Watch implements [node.Watchable].
+func (l *Link) Watch(w node.Watcher) { l.watcher = w }
+
+// Heartbeat implements [node.Watchable].
+func (l *Link) Heartbeat() { l.logIn() }
+
+// logIn reports whether the master is reachable. If it was not, or has restarted, logIn first tells the watcher. That
+// takes no time.
+func (l *Link) logIn() bool {
+	l.loginMu.Lock()
+	defer l.loginMu.Unlock()
+	op, previous := l.watcher.LoginOp(), l.runID
+	if l.runID = l.RunID(); l.faultOf(op).Vote != nil {
+		l.runID = ""
+	}
+	if l.runID != "" && l.runID != previous {
+		for _, c := range l.watcher.Connected(l.Run(op).Server.Process) {
+			l.send(&node.Call{Op: c.Op, Node: c.Node, To: forwarder{c}})
+		}
+	}
+	return l.runID != ""
+}
+
+func (l *Link) send(c *node.Call) {
+	l.mu.Lock()
+	l.log = append(l.log, SentOp{*c.Op, time.Now()})
+	l.mu.Unlock()
+	f := l.faultOf(c.Op)
 	if f.AllowRetry {
 		c.AllowRetry()
 	}

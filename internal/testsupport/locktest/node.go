@@ -124,5 +124,7 @@ func LockTTL(t testing.TB, n node.Node, name string) time.Duration {
 // IsCounterKey reports whether key is a fencing counter.
 func IsCounterKey(key string) bool { return strings.HasSuffix(key, ":redlock:fence") }
 
-// IsRestartKey reports whether key belongs to a master's restart record, which never expires.
-func IsRestartKey(key string) bool { return strings.Contains(key, ":redlock:node") }
+// IsRestartKey reports whether key belongs to a master's restart record or grace period, which never expire.
+func IsRestartKey(key string) bool {
+	return strings.Contains(key, ":redlock:node") || strings.Contains(key, ":redlock:grace")
+}

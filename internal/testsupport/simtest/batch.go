@@ -35,6 +35,7 @@ type batch struct {
 	calls             []sentCall
 	deadline          time.Duration // when the client times out
 	votes             []node.Vote
+	process           string // if not empty, the only one that the connection can reach
 }
 
 // A sentCall is a call in flight. It retains the operation, which the call drops once it is answered.
@@ -79,7 +80,7 @@ func (b *batch) send() {
 		time.AfterFunc(end-now+b.stagger(), b.send)
 		return
 	}
-	if b.calls = b.takeQueued(); len(b.calls) == 0 {
+	if b.calls = b.takeCalls(); len(b.calls) == 0 {
 		b.finishBatch()
 		return
 	}
@@ -103,7 +104,7 @@ func (b *batch) arrive() {
 	p, now := b.net.plan, b.net.now()
 	answered := now + b.inbound
 	switch end := p.faultEnd(now, b.client, b.node, Freeze); {
-	case p.faultEnd(now, b.client, b.node, Stop, Wipe) > 0:
+	case p.faultEnd(now, b.client, b.node, Stop, Wipe) > 0, b.process != "" && b.process != b.conn.RunID():
 		b.replyAt(min(answered, b.deadline), errReset)
 		return
 	case end > 0 && end+b.inbound < b.deadline: // the master thaws before the deadline

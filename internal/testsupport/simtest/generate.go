@@ -38,6 +38,10 @@ func Generate(kind string, seed uint64) *Plan {
 		g.planOverload(p)
 		return p
 	}
+	if mix(seed, 2)%10 == 0 { // likewise
+		g.planReclaims(p)
+		return p
+	}
 	if g.oneIn(40) {
 		g.planBurst(p)
 		return p

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 )
 
 // drainTime is how long late messages and retried releases can remain in flight after the last fault.
@@ -76,12 +77,12 @@ func (h *History) checkReleased() {
 	}
 }
 
-// lastGrants returns the last granted acquire or repair of each holder on each master. A lock that remains may stem
+// lastGrants returns the last granted acquire, repair or reclaim of each holder on each master. A lock that remains may stem
 // from it, so its exemptions apply. The caller holds mu.
 func (h *History) lastGrants() (grants []event) {
 	seen := map[placement]bool{}
 	for _, e := range slices.Backward(h.events) {
-		if e.op == nil || e.vote.Verdict != node.Granted || e.op.Kind != node.Acquire && e.op.Kind != node.Repair {
+		if e.op == nil || e.vote.Verdict != node.Granted || !slices.Contains([]node.Kind{node.Acquire, node.Repair, node.Reclaim}, e.op.Kind) {
 			continue
 		}
 		if key := (placement{e.node, e.op.Holder}); !seen[key] {
@@ -91,14 +92,13 @@ func (h *History) lastGrants() (grants []event) {
 	return grants
 }
 
-// checkEmpty checks that masters have only fencing counters, the record of the restart guard, and the given keys.
+// checkEmpty checks that masters have only fencing counters, the keys of their restart state, and the given keys.
 func (h *History) checkEmpty(except ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range h.net.masters {
 		for _, key := range m.Keys() {
-			if !strings.Contains(key, ":redlock:fence") && !strings.HasPrefix(key, node.RecordKey("lock")) &&
-				!slices.Contains(except, key) {
+			if !strings.Contains(key, ":redlock:fence") && !locktest.IsRestartKey(key) && !slices.Contains(except, key) {
 				h.violatef("I5: %v is left on %v", key, m)
 			}
 		}

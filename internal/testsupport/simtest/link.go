@@ -26,6 +26,12 @@ type link struct {
 	batches uint64
 	broken  bool // the last batch was not answered
 	closed  bool
+
+	// For a client that reclaims its locks.
+	watcher   node.Watcher
+	runID     string       // from the last login
+	first     []*node.Call // what the watcher has returned for it, until that is sent
+	checkedAt time.Time    // by a heartbeat
 }
 
 // String returns the master's name.
@@ -112,6 +118,8 @@ func (l *link) finishBatch() {
 	cause := l.sendErr()
 	var lost []queuedCall
 	switch {
+	case len(l.first) > 0:
+		l.startBatch()
 	case len(l.queue) == 0:
 		l.busy = false
 	case cause != nil:

@@ -3,6 +3,7 @@ package simtest
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,7 +77,7 @@ func (n *network) kill(f Fault) {
 	}
 	if m := n.masters[f.Node]; f.Partial {
 		for _, key := range m.Keys() {
-			if key != node.RecordKey("lock") {
+			if key != node.RecordKey("lock") && !strings.HasSuffix(key, ":grace") {
 				m.Evict(key)
 			}
 		}

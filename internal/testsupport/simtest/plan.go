@@ -22,6 +22,7 @@ type Plan struct {
 	FenceIdleTTL time.Duration `json:"Idle"`  // 0: the default
 	Jitter       time.Duration `json:"Reach"` // the largest random delay of a healthy message
 	Guard        bool          // enables the restart guard; without it, a Wipe must outlast every lease
+	Reclaim      bool          // the clients set no restart guard, so they reclaim their locks
 
 	Timeout  time.Duration // node timeout; 0: the default
 	Deployed bool          // the masters are past their first deployment

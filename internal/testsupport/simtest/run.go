@@ -83,10 +83,13 @@ func (sim *simulation) connect(t *testing.T, i int) {
 		links[j] = &link{net: sim.net, client: i, node: j, clock: own, conn: m.Connect(sim.plan.timeout())}
 	}
 	opts := []redlock.ClientOption{
-		redlock.WithNodeTimeout(sim.plan.timeout()), redlock.WithRestartGuard(sim.plan.Guard),
+		redlock.WithNodeTimeout(sim.plan.timeout()),
 		redlock.WithLogger(slog.New(slog.DiscardHandler)),
 		bridge.Redlock.WithRand(own.Int64N),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
+	}
+	if !sim.plan.Reclaim {
+		opts = append(opts, redlock.WithRestartGuard(sim.plan.Guard))
 	}
 	if sim.plan.Guard {
 		longest := max(time.Second, sim.plan.longestTTL(-1))

@@ -1,0 +1,394 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// heartbeat is how long a holder on a locktest.Link takes to notice a restart.
+const heartbeat = 100 * ms
+
+// holding lists leases that exist together, and a lock that they keep a rival from.
+type holding struct {
+	acquire func(t *testing.T, cl *locktest.Cluster) []*redlock.Lease
+	rival   locktest.Factory
+}
+
+// holdAll returns a holding in which each lock has a client of its own.
+func holdAll(rival locktest.Factory, locks ...locktest.Factory) holding {
+	return holding{func(t *testing.T, cl *locktest.Cluster) (leases []*redlock.Lease) {
+		t.Helper()
+		for _, newLock := range locks {
+			leases = append(leases, locktest.Acquire(t, newLock(cl.Client().Client)))
+		}
+		return leases
+	}, rival}
+}
+
+func holdResumed(newLock locktest.Factory) holding {
+	return holding{func(t *testing.T, cl *locktest.Cluster) []*redlock.Lease {
+		t.Helper()
+		handle, err := locktest.Acquire(t, newLock(cl.Client().Client)).Detach(t.Context())
+		locktest.WantErr(t, err, nil)
+		resumer, _ := newLock(cl.Client().Client).(locktest.Resumer)
+		l, err := resumer.Resume(t.Context(), handle)
+		locktest.WantErr(t, err, nil)
+		return []*redlock.Lease{l}
+	}, newLock}
+}
+
+func holdings() map[string]holding {
+	kinds := locktest.AllKinds()
+	mutex, permit, reader, writer := kinds["mutex"], kinds["three permits"], kinds["reader"], kinds["writer"]
+	return map[string]holding{
+		"mutex":          holdAll(mutex, mutex),
+		"group":          holdAll(func(c *redlock.Client, _ ...redlock.Option) redlock.Locker { return c.Mutex("b") }, kinds["group"]),
+		"permits":        holdAll(permit, permit, permit, permit),
+		"readers":        holdAll(writer, reader, reader, reader),
+		"writer":         holdAll(reader, writer),
+		"one counter":    holdAll(writer, mutex, permit, reader), // of one name
+		"resumed mutex":  holdResumed(mutex),
+		"resumed permit": holdResumed(kinds["one permit"]),
+		"downgraded": {func(t *testing.T, cl *locktest.Cluster) []*redlock.Lease {
+			t.Helper()
+			rw := cl.Client().RWMutex("a")
+			l := locktest.Acquire(t, rw.Writer())
+			locktest.WantErr(t, rw.Downgrade(t.Context(), l), nil)
+			return []*redlock.Lease{l, locktest.Acquire(t, cl.Client().RWMutex("a").Reader())}
+		}, writer},
+	}
+}
+
+// restarts lists the ways in which a master comes back as another process.
+var restarts = map[string]func(n *memnode.Node){
+	"empty":        locktest.RestartEmpty,
+	"old snapshot": locktest.DataLosses["restarted from an old snapshot"],
+	"with data":    func(n *memnode.Node) { n.Stop(); n.Start() },
+}
+
+func TestReclaim_KeepsLeases(t *testing.T) {
+	for name, h := range holdings() {
+		for how, restart := range restarts {
+			for masters, prefix := range map[int]string{1: "lock", 2: ""} {
+				t.Run(fmt.Sprint(name, "/", how, "/", masters), func(t *testing.T) {
+					locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+						cl.Options = append(cl.Options, redlock.WithKeyPrefix(prefix))
+						leases, service := h.acquire(t, cl), cl.Client()
+						locktest.WantTry(t, h.rival(service.Client), redlock.ErrHeld)
+						for _, rival := range []*locktest.Client{service, cl.Client()} {
+							for _, n := range cl.Nodes {
+								restart(n)
+							}
+							locktest.WantTry(t, h.rival(rival.Client), redlock.ErrHeld)
+						}
+						for _, l := range leases {
+							locktest.WantErr(t, l.Verify(t.Context()), nil)
+							locktest.Release(t, l)
+						}
+						if next := locktest.Acquire(t, h.rival(service.Client)); next.Token() <= leases[0].Token() {
+							t.Errorf("token %d follows %d", next.Token(), leases[0].Token())
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// The holder's own calls must not reach the new process before its reclaims do.
+func TestReclaim_PrecedesOtherCalls(t *testing.T) {
+	locktest.RunMainKinds(t, 1, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		l := locktest.Acquire(t, newLock(cl.Client().Client))
+		locktest.RestartEmpty(cl.Nodes[0])
+		locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+	})
+}
+
+// The rival's clock may be up to a second behind, so its token can be from before the restart, and below the holder's.
+func TestReclaim_TellsLateHolder(t *testing.T) {
+	for name, pair := range locktest.ConflictingPairs() {
+		for _, rivalLeaves := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/rival leaves: ", rivalLeaves), func(t *testing.T) {
+				locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+					holder := cl.ClientWithClock(locktest.SkewedClock(900 * ms))
+					l := locktest.Acquire(t, pair[0](holder.Client))
+					holder.Inject(locktest.Disconnect)
+					locktest.RestartEmpty(cl.Nodes[0])
+					rival := cl.ClientWithClock(locktest.SkewedClock(-900*ms), redlock.WithRestartGuard(false)) // does not wait
+					if next := locktest.Acquire(t, pair[1](rival.Client)); rivalLeaves {
+						locktest.Release(t, next)
+					} else {
+						defer locktest.Release(t, next)
+					}
+					holder.Inject(nil)
+					time.Sleep(heartbeat)
+					synctest.Wait()
+					locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+				})
+			})
+		}
+	}
+}
+
+// A writer has come and gone. One reader's lock is still there, as if from a file, but that must not vouch for the other.
+func TestReclaim_PresentLockHidesNoRival(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		present, missing := cl.Client(), cl.Client()
+		kept := locktest.Acquire(t, present.Mutex("a"))
+		lost := locktest.Acquire(t, missing.RWMutex("a").Reader())
+		present.Inject(locktest.Disconnect)
+		missing.Inject(locktest.Disconnect)
+		locktest.Evict(cl.Nodes, ":rw:readers")
+		restarts["with data"](cl.Nodes[0])
+		locktest.WantTry(t, cl.Client().RWMutex("a").Writer(), nil)
+		present.Inject(nil)
+		locktest.WantErr(t, kept.Verify(t.Context()), nil)
+		missing.Inject(nil)
+		locktest.WantErr(t, lost.Verify(t.Context()), redlock.ErrLeaseLost)
+	})
+}
+
+// The snapshot has only the counter of a predecessor.
+func TestReclaim_IgnoresCounterFromBeforeRestart(t *testing.T) {
+	locktest.RunMainKinds(t, 1, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		l := locktest.Acquire(t, newLock(cl.Client().Client))
+		time.Sleep(2 * time.Second)
+		locktest.RestartEmpty(cl.Nodes[0])
+		cl.Nodes[0].Set(locktest.Keys(t, "a").Fence, fmt.Sprint(int64(l.Token())-1))
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
+	})
+}
+
+func TestReclaim_RespectsForceRelease(t *testing.T) {
+	for name, force := range map[string]func(c *redlock.Client) func(context.Context, string) error{
+		"mutex":      func(c *redlock.Client) func(context.Context, string) error { return c.Mutex("a").ForceRelease },
+		"one permit": func(c *redlock.Client) func(context.Context, string) error { return c.Semaphore("a", 1).ForceRelease },
+	} {
+		locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			l := locktest.Acquire(t, locktest.ExclusiveKinds[name](cl.Client().Client))
+			locktest.WantErr(t, force(cl.Client().Client)(t.Context(), l.Holder()), nil)
+			restarts["with data"](cl.Nodes[0])
+			locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
+		})
+	}
+}
+
+// The holder dies after its reclaim. The snapshot, if any, lacks its last extension.
+func TestReclaim_LockEndsWithLease(t *testing.T) {
+	for _, kind := range []string{"mutex", "one permit", "writer"} {
+		for _, how := range []string{"empty", "with data"} {
+			locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+				newLock, holder, rival := locktest.ExclusiveKinds[kind], cl.Client(), cl.Client()
+				l := locktest.Acquire(t, newLock(holder.Client))
+				holder.Inject(locktest.Only(node.Extend, locktest.Reply(node.Vote{Verdict: node.Granted})))
+				locktest.WantErr(t, l.Extend(t.Context(), time.Hour), nil)
+				locktest.WantErr(t, l.Extend(t.Context(), time.Minute), nil)
+				end := time.Now().Add(time.Minute)
+				time.Sleep(ttl / 2)
+				restarts[how](cl.Nodes[0])
+				locktest.WantErr(t, l.Verify(t.Context()), nil)
+				holder.Inject(locktest.Disconnect)
+				time.Sleep(time.Until(end) - ms)
+				locktest.WantTry(t, newLock(rival.Client), redlock.ErrHeld)
+				time.Sleep(2 * ms)
+				locktest.WantTry(t, newLock(rival.Client), nil)
+			})
+		}
+	}
+}
+
+func TestReclaim_IsRepeatedUntilAnswered(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		l := locktest.Acquire(t, holder.Mutex("a"))
+		holder.Inject(locktest.Only(node.Reclaim, locktest.Disconnect))
+		locktest.RestartEmpty(cl.Nodes[0])
+		for range 2 { // only the first of these logins has anything to repeat
+			time.Sleep(heartbeat + ms)
+			holder.Inject(locktest.Disconnect)
+			time.Sleep(heartbeat)
+			holder.Inject(nil)
+		}
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
+		if n := len(holder.Sent(node.Reclaim)); n != 2 {
+			t.Errorf("%d reclaims, want 2", n)
+		}
+	})
+}
+
+func TestReclaim_ReleaseInFlightLeavesNothing(t *testing.T) {
+	locktest.RunMainKinds(t, 1, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		holder := cl.Client()
+		l := locktest.Acquire(t, newLock(holder.Client))
+		holder.Inject(locktest.Only(node.Reclaim, func(*node.Op) locktest.Fault { return locktest.Fault{Late: time.Second} }))
+		locktest.RestartEmpty(cl.Nodes[0])
+		time.Sleep(heartbeat + 2*locktest.NodeTimeout)
+		_ = l.Release(t.Context()) // which overtakes the reclaim
+		time.Sleep(2 * time.Second)
+		locktest.WantTry(t, newLock(cl.Client().Client), nil)
+	})
+}
+
+func TestReclaim_LogsOneLine(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option())
+		locktest.WantTry(t, c.Mutex("a"), nil)
+		locktest.RestartEmpty(cl.Nodes[0]) // without leases
+		for _, name := range []string{"a", "b", "c"} {
+			locktest.Acquire(t, c.Mutex(name))
+		}
+		locktest.RestartEmpty(cl.Nodes[0])
+		cl.Nodes[0].Set("lock:b", "another library")
+		time.Sleep(heartbeat)
+		locktest.WantLines(t, log.Since(0),
+			`level=WARN msg="redlock: lease lost" name=b reason="n1 was restarted or replaced, and may have granted the lock to another caller"`,
+			`level=INFO msg="redlock: locks were reclaimed from a restarted or replaced master" node=n1 kept=2 lost=1`)
+	})
+}
+
+func TestReclaim_OnlyByDefaultWithFewMasters(t *testing.T) {
+	for name, tt := range map[string]struct {
+		masters  int
+		option   redlock.ClientOption
+		reclaims bool
+	}{
+		"one": {1, nil, true}, "two": {2, nil, true}, "three": {3, nil, false},
+		"guard on": {1, redlock.WithRestartGuard(true), false}, "guard off": {1, redlock.WithRestartGuard(false), false},
+	} {
+		locktest.Run(t, tt.masters, func(t *testing.T, cl *locktest.Cluster) {
+			locktest.Evict(cl.Nodes, ":grace")
+			c, began := cl.Client(tt.option), time.Now()
+			locktest.Acquire(t, c.Mutex("a"))
+			waited := time.Since(began) > 0
+			locktest.RestartEmpty(cl.Nodes[0])
+			time.Sleep(time.Second)
+			hasKey := slices.ContainsFunc(cl.Nodes[0].Keys(), func(key string) bool { return strings.HasSuffix(key, ":grace") })
+			if reclaimed := len(c.Sent(node.Reclaim)) > 0; reclaimed != tt.reclaims || waited != tt.reclaims || hasKey != tt.reclaims {
+				t.Errorf("%s: reclaimed: %v, waited: %v, stored the grace period: %v", name, reclaimed, waited, hasKey)
+			}
+		})
+	}
+}
+
+// runFresh is locktest.Run with masters that have just started.
+func runFresh(t *testing.T, n int, f func(t *testing.T, cl *locktest.Cluster)) {
+	t.Helper()
+	locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
+		locktest.Wipe(cl.Nodes)
+		f(t, cl)
+	})
+}
+
+// wantFirstLockAfter checks how long a new client's first TryAcquire takes.
+func wantFirstLockAfter(t *testing.T, cl *locktest.Cluster, want time.Duration, opts ...redlock.ClientOption) {
+	t.Helper()
+	began := time.Now()
+	locktest.WantErr(t, locktest.TryUnrelated(t, cl.Client(opts...)), nil)
+	if took := time.Since(began); took != want {
+		t.Errorf("the first lock took %v, want %v", took, want)
+	}
+}
+
+func TestGracePeriod_IsSharedByClients(t *testing.T) {
+	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		_, err := cl.Client().Health(t.Context())
+		locktest.WantErr(t, err, nil)
+		time.Sleep(300 * ms)
+		wantFirstLockAfter(t, cl, 700*ms)
+		wantFirstLockAfter(t, cl, 0)
+	})
+}
+
+func TestGracePeriod_SparesOldServer(t *testing.T) {
+	for uptime, want := range map[time.Duration]time.Duration{9 * time.Second: node.GracePeriod, 10 * time.Second: 0} {
+		runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			time.Sleep(uptime)
+			wantFirstLockAfter(t, cl, want, redlock.WithFailoverLag(failoverLag))
+		})
+	}
+}
+
+// A server counts its uptime while it loads a file, and a promoted replica may have run for months.
+func TestGracePeriod_FollowsEveryChangeOfProcess(t *testing.T) {
+	for _, lag := range []time.Duration{0, failoverLag} {
+		runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			wantFirstLockAfter(t, cl, node.GracePeriod)
+			restarts["with data"](cl.Nodes[0])
+			time.Sleep(time.Minute)
+			wantFirstLockAfter(t, cl, node.GracePeriod+lag, redlock.WithFailoverLag(lag))
+		})
+	}
+}
+
+func TestGracePeriod_StartsOverAfterClockStep(t *testing.T) {
+	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		wantFirstLockAfter(t, cl, node.GracePeriod)
+		cl.Nodes[0].ClockStep(-time.Hour)
+		wantFirstLockAfter(t, cl, node.GracePeriod)
+		wantFirstLockAfter(t, cl, 0)
+	})
+}
+
+// The second master restarts while the caller waits for the first.
+func TestGracePeriod_IsAwaitedOnEachMaster(t *testing.T) {
+	runFresh(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+		time.AfterFunc(500*ms, func() { locktest.RestartEmpty(cl.Nodes[1]) })
+		wantFirstLockAfter(t, cl, 2*node.GracePeriod)
+	})
+}
+
+func TestGracePeriod_EndsWaitOfCaller(t *testing.T) {
+	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		var log locktest.Log
+		c := cl.Client(log.Option())
+		_, err := c.Mutex("a", redlock.WithWait(100*ms)).Acquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrWaitExpired, locktest.Not(redlock.ErrNotAcquired))
+		locktest.WantErr(t, err, node.ErrGracePeriod)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(100*ms, cancel)
+		_, err = c.Mutex("a").TryAcquire(ctx)
+		locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrNoQuorum))
+
+		time.AfterFunc(100*ms, func() { _ = c.Close() })
+		_, err = c.Mutex("a").TryAcquire(t.Context())
+		locktest.WantErr(t, err, redlock.ErrClosed)
+		locktest.WantLines(t, log.Since(0))
+	})
+}
+
+func TestGracePeriod_IsAwaitedByWaitReady(t *testing.T) {
+	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c, began := cl.Client(), time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
+		defer cancel()
+		locktest.WantErr(t, c.WaitReady(ctx), context.DeadlineExceeded)
+		locktest.WantErr(t, c.WaitReady(t.Context()), nil)
+		if took := time.Since(began); took != node.GracePeriod {
+			t.Errorf("ready after %v, want %v", took, node.GracePeriod)
+		}
+	})
+}
+
+// The detached lock may be about to expire.
+func TestGracePeriod_DoesNotDelayResume(t *testing.T) {
+	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		handle, err := locktest.Acquire(t, cl.Client().Mutex("a")).Detach(t.Context())
+		locktest.WantErr(t, err, nil)
+		time.Sleep(ttl - node.GracePeriod/2)
+		restarts["with data"](cl.Nodes[0])
+		_, err = cl.Client().Mutex("a").Resume(t.Context(), handle)
+		locktest.WantErr(t, err, nil)
+	})
+}

@@ -1,0 +1,134 @@
+/*
+ * Reclaiming locks from a lone master without the restart guard. See "Reclaiming locks" in docs/design/algorithm.md.
+ *
+ * Three clients take the lock once each. With one master, an operation is a single step. The model has no clock: instead,
+ * a grace period lasts until every holder has logged in, which is what the library assumes of its one second.
+ */
+#define MASTERS 1
+#include "common.pml"
+
+/* The values of WITHOUT. Each rule is explained where it applies. */
+mtype = { GRACE, RESTORE, EXTEND, UNDRAWN, MARK }
+
+/* The values of KINDS. With READERS, the first two clients are readers, and the third is a writer. */
+mtype = { EXCLUSIVE, READERS }
+
+/*
+ * The values of FAULT. With LATE, the grace period can end before a holder has logged in. A rival can then get the lock,
+ * so the model checks only that the holder learns of it at its login. With LATE_RESTART, the master can also restart
+ * again before that.
+ */
+mtype = { LATE, LATE_RESTART }
+
+#define CLIENTS 3
+#define RIVALS(c) (KINDS == READERS && (c) < 2 -> ONLY(2) : ((1 << CLIENTS) - 1) & ~ONLY(c))
+
+typedef Data {
+	byte locks;   /* the clients whose lock it has */
+	byte counter; /* the fence counter */
+}
+
+Data data;
+Data file;       /* from which the master can restart */
+byte outdated;   /* the locks that lack their last extension, and so can expire before their lease */
+byte mark;       /* the counter as the last reclaim has left it */
+byte recent;     /* by the clocks, this process may have drawn any number from this one on */
+bool restartedEmpty = true;
+bool inGrace;
+
+byte drawn;      /* the highest number so far. Numbers follow the clock, so they increase even if the counter is lost */
+byte tokens[CLIENTS];
+byte holders;    /* the clients whose lease is valid */
+byte absent;     /* the holders that have not logged in to this process */
+byte displaced;  /* the holders whose lock a rival has had */
+
+/* ---- The master ---- */
+
+inline restart() {
+	losses++;
+	if
+	:: true -> data.locks = EMPTY; data.counter = 0; restartedEmpty = true; printf("the master restarts empty\n")
+	:: file.counter > 0 ->
+		data.locks = file.locks; data.counter = file.counter; restartedEmpty = false;
+		printf("the master restarts from its file\n")
+	fi;
+	if /* the clocks can differ by more than the age of earlier numbers */
+	:: recent = drawn + 1
+	:: recent = 1
+	fi;
+	outdated = data.locks; mark = 0; absent = holders;
+	/* Rule GRACE: no acquire is sent to a new process until the holders have had time to log in. */
+	inGrace = RULE(GRACE)
+}
+
+active proctype master() {
+	do
+	:: atomic { losses < LOSSES && (displaced == EMPTY || FAULT == LATE_RESTART) -> restart() }
+	:: d_step { file.locks = data.locks; file.counter = data.counter; printf("the master saves its file\n") }
+	:: d_step { inGrace && (absent == EMPTY || FAULT != NONE) -> inGrace = false; printf("the grace period ends\n") }
+	od
+}
+
+/* ---- The clients ---- */
+
+#define ID (_pid - 1) /* the clients are the processes after the master */
+
+inline acquire() {
+	drawn++; tokens[ID] = drawn; data.counter = drawn;
+	ADD(data.locks, ID); ADD(holders, ID);
+	printf("client %d acquires\n", ID);
+	displaced = displaced | holders & RIVALS(ID);
+	if
+	:: displaced != EMPTY && FAULT == NONE -> printf("VIOLATION: a rival wins while a lease is valid\n"); assert(false)
+	:: else
+	fi
+}
+
+inline endLease() { REMOVE(holders, ID); REMOVE(absent, ID); REMOVE(displaced, ID); REMOVE(data.locks, ID) }
+
+/*
+ * Rule UNDRAWN: a missing lock is restored only if this process cannot have drawn the counter's number. Otherwise a
+ * rival may have had the lock and released it.
+ *
+ * Rule MARK: a number that a reclaim has stored was not drawn here, so it does not count against other holders.
+ */
+#define MAY_RESTORE (!RULE(UNDRAWN) || data.counter < recent || data.counter == tokens[ID] || \
+	RULE(MARK) && data.counter == mark)
+
+/* Rule RESTORE: a holder's first call to a new process restores its lock. If that is refused, the lease ends. */
+inline reclaim() {
+	REMOVE(absent, ID);
+	if
+	:: !RULE(RESTORE)
+	:: RULE(RESTORE) && (HAS(data.locks, ID) || MAY_RESTORE && (data.locks & RIVALS(ID)) == EMPTY) ->
+		printf("client %d reclaims its lock\n", ID);
+		if
+		:: MAY_RESTORE -> data.counter = MAX(data.counter, tokens[ID]); mark = data.counter
+		:: else
+		fi;
+		ADD(data.locks, ID);
+		/* Rule EXTEND: a reclaim also extends a lock that is present, as the file may lack the last extension. */
+		outdated = (RULE(EXTEND) -> outdated & ~ONLY(ID) : outdated);
+		if
+		:: HAS(displaced, ID) -> printf("VIOLATION: a reclaim hides that a rival has had the lock\n"); assert(false)
+		:: else
+		fi
+	:: else ->
+		printf("client %d's reclaim is refused\n", ID);
+		if /* a file can have the lock or counter of a predecessor, which ends the lease */
+		:: restartedEmpty && FAULT == NONE -> printf("VIOLATION: an empty restart ends a lease\n"); assert(false)
+		:: else -> endLease()
+		fi
+	fi
+}
+
+active [CLIENTS] proctype client() {
+	do
+	:: d_step { tokens[ID] == 0 && !inGrace && (data.locks & RIVALS(ID)) == EMPTY -> acquire() }
+	:: d_step { HAS(absent, ID) -> reclaim() }
+	:: d_step { HAS(holders, ID) -> endLease(); printf("client %d's lease ends\n", ID) }
+	:: d_step { HAS(outdated, ID) ->
+		REMOVE(outdated, ID); REMOVE(data.locks, ID); printf("client %d's outdated lock expires\n", ID)
+	}
+	od
+}

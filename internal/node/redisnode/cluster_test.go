@@ -342,6 +342,27 @@ func TestForEachShard_CoversEverySlot(t *testing.T) {
 	}
 }
 
+// oneOwner is a cluster client whose slot map has all masters, but gives every slot to one of them.
+type oneOwner struct {
+	*redis.ClusterClient
+	owner *redis.Client
+}
+
+func (c oneOwner) MasterForKey(context.Context, string) (*redis.Client, error) { return c.owner, nil }
+
+// The map of go-redis 9.24 is like that if a shard of Redis 8.8 has failed.
+func TestForEachShard_FailsIfMapOmitsShard(t *testing.T) {
+	t.Parallel()
+	_, cluster := redistest.StartCluster(t, 2)
+	owner, err := cluster.MasterForKey(t.Context(), "a")
+	if err == nil {
+		err = forEachShard(t.Context(), oneOwner{cluster, owner}, func(*redis.Client) error { return nil })
+	}
+	if !errors.Is(err, errOmittedShard) {
+		t.Errorf("got %v, want %v", err, errOmittedShard)
+	}
+}
+
 // keyRecorder asks a server for the slot of each key that is looked up.
 type keyRecorder struct {
 	*redis.ClusterClient

@@ -43,7 +43,7 @@ func (n *Node) Scan(ctx context.Context, substring string, keep func(key string)
 	if redis.HasErrorPrefix(err, "NOPERM") && strings.Contains(err.Error(), "'scan'") {
 		err = fmt.Errorf("%w: listing needs the ACL permission +scan", err)
 	}
-	return s.keys, n.queue.maskContextError(err)
+	return s.keys, n.queue.exportError(err)
 }
 
 // scanNewConn runs s on a new connection. It never reconnects, as a cursor is meaningless after a restart or failover.

@@ -5,10 +5,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redquorum/locks/internal/drift"
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/randtest"
 	"github.com/redquorum/locks/redlock"
@@ -208,6 +210,25 @@ func TestBootstrap_NotRepeatedAfterTotalDataLoss(t *testing.T) {
 		locktest.Acquire(t, cl.Client().Mutex("a"))
 		if l.Validity() > 0 {
 			t.Error("granted twice")
+		}
+	})
+}
+
+// The quarantine of a master without any write counts from its start, so it is due in the first round of checks.
+func TestBootstrap_IncludesLongUnusedMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cl := &locktest.Cluster{T: t}
+		for i := range 3 {
+			n := memnode.New(fmt.Sprint("n", i), locktest.NodeTimeout)
+			if n.Delay(2 * ms); i > 0 {
+				n.Set("cache", "data")
+			}
+			cl.Nodes = append(cl.Nodes, n)
+		}
+		time.Sleep(time.Hour)
+		c := cl.Client()
+		if took := locktest.Elapsed(func() { locktest.WantErr(t, c.WaitReady(t.Context()), nil) }); took > time.Second {
+			t.Errorf("the masters voted after %v", took)
 		}
 	})
 }

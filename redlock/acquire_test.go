@@ -336,7 +336,7 @@ func TestAcquire_ErrorNamesCause(t *testing.T) {
 	servers := redistest.Start(t, 1)
 	servers[0].ACL(t, "app on >p ~jobs:* +@all")
 	for want, c := range map[string]*redlock.Client{
-		"~jobs:* ~{*}:redlock:*": locktest.OpenURLs(t, []string{
+		"~jobs:* ~{jobs:* ~{jobs}:* ~{*}:redlock:*:jobs:*": locktest.OpenURLs(t, []string{
 			"redis://app:p@" + servers[0].Addr,
 		}, redlock.WithKeyPrefix("jobs")),
 		"a proxy may":  locktest.OpenURLs(t, []string{startClosingServer(t, "")}),

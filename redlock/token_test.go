@@ -338,3 +338,21 @@ func TestToken_CollisionDoesNotAwaitHungMaster(t *testing.T) {
 		}
 	})
 }
+
+func TestToken_CounterOutlastsLockByAnHour(t *testing.T) {
+	for minHold, lasts := range map[time.Duration]time.Duration{0: ttl, 5 * time.Hour: 5 * time.Hour} {
+		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+			m := cl.Client().Mutex("a", redlock.WithMinHold(minHold))
+			l := locktest.Acquire(t, m)
+			locktest.Release(t, l)
+			time.Sleep(lasts + time.Hour - time.Second)
+			if status, err := m.Inspect(t.Context()); err != nil || status.Token != l.Token() {
+				t.Errorf("minimum hold %v: %+v, %v; want token %d", minHold, status, err, l.Token())
+			}
+			time.Sleep(2 * time.Second)
+			if left := cl.Keys(locktest.IsCounterKey); len(left) > 0 {
+				t.Errorf("minimum hold %v: %q remain", minHold, left)
+			}
+		})
+	}
+}

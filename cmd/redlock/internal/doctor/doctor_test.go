@@ -110,7 +110,7 @@ func TestDoctor_ACLUsesKeyPrefix(t *testing.T) {
 	limited := redistest.Start(t, 1)[0]
 	limited.ACL(t, "poor on >p ~jobs:* +eval +evalsha +info +ping +select +time")
 	_, output, _ := clitest.RunInProcess("doctor", "--key-prefix", "jobs", "--node", "redis://poor:p@"+limited.Addr)
-	if !strings.Contains(output, " ~jobs:* ~{*}:redlock:* resetchannels &jobs:redlock:calls:* ") {
+	if !strings.Contains(output, " ~jobs:* ~{jobs:* ~{jobs}:* ~{*}:redlock:*:jobs:* resetchannels &jobs:redlock:calls:* ") {
 		t.Error(output)
 	}
 }
@@ -120,7 +120,7 @@ func TestDoctor_WarnsOfSettings(t *testing.T) {
 	sh := clitest.NewShell(t)
 	_, port, _ := strings.Cut(redistest.Start(t, 1)[0].Addr, ":")
 	sh.Setenv(env.Nodes, "redis://:"+port+",")
-	sh.Expect(doctor.ExitWarnings, `(?s)empty entry.*has no host.*x::NAME.*note: .*WithFenceIdleTTL`, "doctor", "--key-prefix", "x:")
+	sh.Expect(doctor.ExitWarnings, `(?s)empty entry.*has no host.*x::NAME`, "doctor", "--key-prefix", "x:")
 }
 
 func TestDoctor_AgreesWithRunOnEveryTopology(t *testing.T) {

@@ -210,3 +210,26 @@ func TestStatus_AcceptsReadOnlyUser(t *testing.T) {
 	}
 	sh.Expect(cli.ExitNoQuorum, "OOM", "status")
 }
+
+func TestDoctor_DescribesReclaims(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t, 1)[0]
+	s.ACL(t, "blind on >p allkeys allchannels allcommands -info")
+	shards, _ := redistest.StartCluster(t, 1)
+	const works, fails = "a restart keeps the leases of holders", "holders cannot reclaim their locks from"
+	for _, tt := range []struct{ url, guard, want string }{
+		{s.Addr, "auto", works},
+		{s.Addr, "off", ""},
+		{s.Addr, "on", ""},
+		{"redis://blind:p@" + s.Addr, "auto", fails},
+		{"redis://blind:p@" + s.Addr, "off", ""},
+		{"redis+cluster://" + shards[0].Addr, "auto", fails},
+	} {
+		_, output, _ := clitest.RunInProcess("doctor", "--node-timeout", "4s", "--node", tt.url, "--restart-guard="+tt.guard)
+		for _, text := range []string{works, fails} {
+			if strings.Contains(output, text) != (text == tt.want) {
+				t.Errorf("%s with the guard %s: want only %q:\n%s", tt.url, tt.guard, tt.want, output)
+			}
+		}
+	}
+}

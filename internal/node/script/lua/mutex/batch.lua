@@ -65,9 +65,10 @@ if #KEYS ~= 4 * #ARGV then -- otherwise there are only releases
     local simple = ttl + 0 <= covered and
       (allClear or call('EXISTS', KEYS[tombstones + i], KEYS[reservations + i], KEYS[copies + i]) == 0) and
       micros - MAX_SKEW_MICROS <= number and number <= micros + MAX_SKEW_MICROS -- the client's clock counts: token.lua
-    if simple and counter then -- it must be behind that clock, and must not outlast its new TTL: fence.lua
+    if simple and counter then -- it must be behind that clock, and keeps a longer TTL: fence.lua
       local left = counterTTL == '0' and 0 or call('PTTL', KEYS[counters + i])
-      simple = (tonumber(counter) or 0) < number and 0 <= left and left <= counterTTL + 0
+      simple = (tonumber(counter) or 0) < number and 0 <= left
+      counterTTL = left > counterTTL + 0 and left or counterTTL
     end
     local set = simple and redis.pcall('SET', KEYS[locks + i], holder, 'NX', 'PX', ttl)
     local reply = number

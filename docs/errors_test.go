@@ -18,7 +18,7 @@ import (
 
 // classes are the errors that the table of errors may name.
 var classes = map[string]error{
-	"ErrNotReleased": redlock.ErrNotReleased, "ErrLeaseLost": redlock.ErrLeaseLost, "ErrClosed": redlock.ErrClosed,
+	"ErrLeaseLost": redlock.ErrLeaseLost, "ErrClosed": redlock.ErrClosed,
 	"ErrReleased": redlock.ErrReleased, "ErrDetached": redlock.ErrDetached, "ErrWouldDeadlock": redlock.ErrWouldDeadlock,
 	"ErrInvalid": redlock.ErrInvalid, "ErrInvalidName": redlock.ErrInvalidName, "ErrNotFenced": redlock.ErrNotFenced,
 	"ErrHeld": redlock.ErrHeld, "ErrUndecided": redlock.ErrUndecided, "ErrNotAcquired": redlock.ErrNotAcquired,
@@ -30,7 +30,7 @@ var classes = map[string]error{
 // errorRow is a row of the table of errors in primitives.md.
 type errorRow struct {
 	text, ran, advice string
-	classes           []error // none in the row for the function's own error
+	classes           []error // none in the default row
 }
 
 type errorTable []errorRow
@@ -58,10 +58,10 @@ func readErrorTable(t *testing.T) (table errorTable) {
 	return table
 }
 
-// first returns the first row that matches err. returned is the function's own error, if any.
-func (table errorTable) first(err, returned error) (errorRow, bool) {
+// first returns the first row that matches err, as a switch does.
+func (table errorTable) first(err error) (errorRow, bool) {
 	for _, row := range table {
-		if row.classes == nil && returned != nil {
+		if row.classes == nil {
 			return row, true
 		}
 		for _, class := range row.classes {
@@ -76,7 +76,6 @@ func (table errorTable) first(err, returned error) (errorRow, bool) {
 // job records what a function under a lock has done.
 type job struct {
 	started, finished bool
-	returned          error
 	elsewhere         bool // another caller does the same work
 }
 
@@ -88,18 +87,18 @@ func (table errorTable) harm(err error, j job) string {
 		}
 		return ""
 	}
-	row, ok := table.first(err, j.returned)
+	row, ok := table.first(err)
 	says := func(advice string) bool { return strings.HasPrefix(row.advice, advice) }
 	switch {
 	case !ok:
 		return "has no row"
 	case says("retry") && j.finished:
 		return "repeats finished work: " + row.text
-	case says("skip") && !j.elsewhere, says("do not retry") && !j.finished:
+	case says("skip") && !j.elsewhere:
 		return "skips work that nobody does: " + row.text
 	case row.ran == "no" && j.started, row.ran == "yes" && !j.started:
 		return "is wrong about whether the function ran: " + row.text
-	case says("retry"), says("skip"), says("do not retry"), says("check"), says("fix"), says("stop"):
+	case says("retry"), says("skip"), says("check"), says("fix"), says("stop"):
 		return ""
 	default:
 		return "gives advice that this test does not know: " + row.text
@@ -199,7 +198,18 @@ var results = map[string]workFunc{
 	"succeeds": locktest.Noop,
 	"fails":    func(context.Context) error { return errors.New("declined") },
 	"stops":    context.Cause,
-	"verifies": func(ctx context.Context) error { lease, _ := redlock.FromContext(ctx); return lease.Verify(ctx) },
+	"verifies": func(ctx context.Context) error {
+		lease, _ := redlock.FromContext(ctx)
+		return opaque(lease.Verify(ctx))
+	},
+}
+
+// opaque wraps the error of a lock inside a function, as the manual advises.
+func opaque(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("inside: %v", err) //nolint:errorlint // it must not match
 }
 
 // An ending prepares a scene, and returns the function to run under the lock.
@@ -250,7 +260,7 @@ var calls = map[string]call{
 		first := true
 		return redlock.Lead(ctx, l, func(ctx context.Context) error {
 			if !first { // a later term meets no incident
-				s.finished, s.returned = true, nil
+				s.finished = true
 				return nil
 			}
 			first = false
@@ -264,8 +274,7 @@ func (s *scene) play(end ending, inner, outer call) error {
 	record := func(fn workFunc) workFunc {
 		return func(ctx context.Context) error {
 			s.started = true
-			s.returned = fn(ctx)
-			return s.returned
+			return fn(ctx)
 		}
 	}
 	if outer == nil {
@@ -277,11 +286,11 @@ func (s *scene) play(end ending, inner, outer call) error {
 		s.ctx = ctx
 		fn := end(s)
 		err := inner(s, s.ctx, s.newLock(s.Client(), s.options...), fn)
-		if err == nil || errors.Is(err, redlock.ErrNotReleased) { // as the manual advises
+		if err == nil {
 			return nil
 		}
 		s.elsewhere = false // the inner lock's holder does not finish the outer function
-		return err
+		return opaque(err)
 	}))
 }
 
@@ -297,7 +306,7 @@ func TestErrorTable_AdviceIsSafe(t *testing.T) {
 					if harm := table.harm(err, s.job); harm != "" {
 						t.Errorf("the table %s\nerror: %v", harm, err)
 					}
-					if row, ok := table.first(err, s.returned); ok {
+					if row, ok := table.first(err); ok && err != nil {
 						used[row.text] = true
 					}
 				})

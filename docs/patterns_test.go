@@ -2,7 +2,6 @@ package docs_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -59,9 +58,6 @@ func computeOnce(ctx context.Context, client *redlock.Client, flights *singlefli
 	})
 	select {
 	case r := <-flight:
-		if errors.Is(r.Err, redlock.ErrNotReleased) {
-			return r.Val, nil
-		}
 		return r.Val, r.Err
 	case <-ctx.Done():
 		return nil, ctx.Err()

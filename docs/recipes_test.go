@@ -84,11 +84,7 @@ func withPermits(ctx context.Context, client *redlock.Client, n int, work workFu
 			return work(ctx)
 		}
 		n--
-		err := redlock.Do(ctx, client.Semaphore("gpus", 4), take)
-		if errors.Is(err, redlock.ErrNotReleased) { // the work is done
-			return nil
-		}
-		return err
+		return redlock.Do(ctx, client.Semaphore("gpus", 4), take)
 	}
 	return take(ctx)
 }

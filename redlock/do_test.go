@@ -279,7 +279,7 @@ func TestDo_UnregistersFromCallersContext(t *testing.T) {
 	})
 }
 
-func TestDo_JoinsReleaseError(t *testing.T) {
+func TestDo_RetriesFailedRelease(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		cl.Options = locktest.Unguarded
 		m := cl.Client().Mutex("a")
@@ -289,10 +289,7 @@ func TestDo_JoinsReleaseError(t *testing.T) {
 				cl.Nodes[1].Stop()
 				return body
 			})
-			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
-			if body != nil && !errors.Is(err, body) {
-				t.Errorf("%v does not wrap the function's error", err)
-			}
+			wantUnchanged(t, err, body)
 			cl.Nodes[0].Start()
 			cl.Nodes[1].Start()
 			time.Sleep(time.Second)

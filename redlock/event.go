@@ -71,7 +71,8 @@ type LossEvent struct {
 // ReleaseEvent reports that a lease was ended by its holder or by [Client.Shutdown]. It is the lease's last event.
 //
 // If only the release finds that the lease was lost, there is no [LossEvent], and Err matches [ErrLeaseLost] but not
-// [context.Canceled].
+// [context.Canceled]. Any other Err matches [ErrNotReleased]: the lock may remain until it expires, and its minimum hold
+// may be missing.
 type ReleaseEvent struct {
 	Acquisition
 	Time     time.Time

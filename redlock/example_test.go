@@ -88,9 +88,7 @@ func ExampleDo() {
 		return ctx.Err() // ctx is canceled if the lease is lost, so pass it to all I/O
 	})
 	switch {
-	case errors.Is(err, redlock.ErrNotReleased): // this and a loss can also match ErrNoQuorum
-		fmt.Println("the invoice is sent, and the lock will expire")
-	case errors.Is(err, redlock.ErrLeaseLost):
+	case errors.Is(err, redlock.ErrLeaseLost): // first, as a loss can also match ErrNoQuorum
 		fmt.Println("the work may have overlapped with another holder:", err)
 	case errors.Is(err, redlock.ErrHeld):
 		fmt.Println("still busy after 5 seconds")

@@ -261,8 +261,8 @@ func TestObserver_FlushedWhenShutdownTimesOut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), locktest.NodeTimeout/2)
 		defer cancel()
 		locktest.WantErr(t, c.Shutdown(ctx), context.DeadlineExceeded)
-		if observed != 1 || log.lines != 1 {
-			t.Errorf("observed %d releases and %d log lines, want 1 and 1", observed, log.lines)
+		if observed != 1 || log.lines != 2 { // the loss and the failed release
+			t.Errorf("observed %d releases and %d log lines, want 1 and 2", observed, log.lines)
 		}
 	})
 }

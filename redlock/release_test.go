@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -414,7 +416,8 @@ func TestRelease_LogsLossThatItFinds(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(lost.Release(ctx))
 		locktest.WantErr(t, c.Shutdown(ctx), nil) // its cause says nothing about the other lease
-		locktest.WantLines(t, log.Since(0), `level=WARN msg="redlock: lease lost" name=lost `+
+		losses := slices.DeleteFunc(log.Since(0), func(line string) bool { return strings.Contains(line, "a release failed") })
+		locktest.WantLines(t, losses, `level=WARN msg="redlock: lease lost" name=lost `+
 			`reason="the release found that most masters no longer had it (n1: refused, not held)"`)
 	})
 }

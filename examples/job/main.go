@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"time"
@@ -35,11 +34,7 @@ func run(ctx context.Context) error {
 	// again. The minimum must be shorter than the time between two runs, or runs are skipped.
 	report := client.Mutex("nightly-report", redlock.WithMinHold(time.Minute))
 	ran, err := redlock.TryDo(ctx, report, writeReport)
-	switch {
-	case errors.Is(err, redlock.ErrNotReleased): // the report is written, so the scheduler must not retry
-		log.Print(err)
-		return nil
-	case err == nil && !ran:
+	if err == nil && !ran {
 		fmt.Println("another host writes the report")
 	}
 	return err

@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"sync"
@@ -32,17 +31,13 @@ func run(ctx context.Context) error {
 	seats.Store("1C", "Cem")
 	swap := func(a, b string) error {
 		// The order of the names does not matter: nobody waits for ever.
-		err := redlock.Do(ctx, client.Group([]string{"seat:" + a, "seat:" + b}), func(context.Context) error {
+		return redlock.Do(ctx, client.Group([]string{"seat:" + a, "seat:" + b}), func(context.Context) error {
 			first, _ := seats.Load(a)
 			second, _ := seats.Load(b)
 			seats.Store(a, second)
 			seats.Store(b, first)
 			return nil
 		})
-		if errors.Is(err, redlock.ErrNotReleased) { // the seats are swapped, and a retry would swap them back
-			return nil
-		}
-		return err
 	}
 	var swaps errgroup.Group
 	swaps.Go(func() error { return swap("1A", "1B") })

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"time"
@@ -31,11 +30,7 @@ func run(ctx context.Context) error {
 	workers, ctx := errgroup.WithContext(ctx)
 	for image := range 10 {
 		workers.Go(func() error {
-			err := redlock.Do(ctx, permit, func(ctx context.Context) error { return render(ctx, image) })
-			if errors.Is(err, redlock.ErrNotReleased) { // the image is rendered, and the permit expires by itself
-				return nil
-			}
-			return err
+			return redlock.Do(ctx, permit, func(ctx context.Context) error { return render(ctx, image) })
 		})
 	}
 	return workers.Wait()

@@ -108,6 +108,9 @@ func (c *cell) checkResult(isLoss bool, err error) {
 	if errors.Is(err, redlock.ErrLeaseLost) != wantError || isLoss && errors.Is(err, context.Canceled) {
 		c.t.Errorf("the error matches %s: %v", locktest.ErrorClass(err), err)
 	}
+	if !isLoss && !c.returnsRelease && errors.Is(err, redlock.ErrNoQuorum) {
+		c.t.Errorf("finished work is reported as failed: %v", err)
+	}
 }
 
 func (c *cell) checkLastEvents() {

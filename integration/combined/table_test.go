@@ -74,6 +74,7 @@ type runner struct {
 
 	retriesAfterLoss bool
 	ignoresRelease   bool // so it does not report a loss that only the release finds
+	returnsRelease   bool // its error, even if the lease was valid
 	passesNoContext  bool
 }
 
@@ -81,7 +82,7 @@ var runners = map[string]runner{
 	"Do":       {run: redlock.Do},
 	"Lead":     {run: redlock.Lead, retriesAfterLoss: true},
 	"TryDo":    {run: runTryDo},
-	"Acquire":  {run: runAcquire},
+	"Acquire":  {run: runAcquire, returnsRelease: true},
 	"httplock": {run: runHandler, ignoresRelease: true},
 	"cronlock": {run: runCronJob, passesNoContext: true},
 }

@@ -2,9 +2,12 @@ package tracing_test
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
 )
 
 func TestAttach_CountsLossThatReleaseFinds(t *testing.T) {
@@ -17,5 +20,23 @@ func TestAttach_CountsLossThatReleaseFinds(t *testing.T) {
 		cancel(lost.Release(ctx))
 		must(t, s.Client().Shutdown(ctx)) // its cause says nothing about the other lease
 		s.wantMetric("redlock.lease.lost", map[string]int64{"": 1})
+	})
+}
+
+func TestAttach_FailedReleaseDoesNotFailHold(t *testing.T) {
+	runTraced(t, func(t *testing.T, s *fixture) {
+		must(t, redlock.Do(t.Context(), s.Client().Mutex("a"), func(context.Context) error {
+			s.Node(0).Stop()
+			s.Node(1).Stop()
+			return nil
+		}))
+		var got []string
+		for _, span := range s.endedSpans() {
+			got = append(got, fmt.Sprint(span.Name, " ", attrValue(span.Attributes, "redlock.outcome")))
+		}
+		if want := []string{"acquire mutex ok", "hold mutex ok", "release mutex no_quorum"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+		s.wantMetric("redlock.lease.lost", map[string]int64{"": 0})
 	})
 }

@@ -120,8 +120,8 @@ type leaseUnlocker struct{ lease *redlock.Lease }
 func (h leaseUnlocker) Unlock(ctx context.Context) error { return h.lease.Release(ctx) }
 
 // SkipIfHeld returns a cron.JobWrapper for robfig/cron that runs the job under l, or skips the run if l is held. All
-// other errors, such as an outage or a lost lease, go to report. One that matches [redlock.ErrNotReleased] means that
-// the job has run. If report is nil, the first of a series of skipped runs is logged to [slog.Default].
+// other errors, such as an outage or a lost lease, go to report. If report is nil, the first of a series of skipped
+// runs is logged to [slog.Default].
 //
 // J must be cron.Job or an equivalent interface; otherwise the wrapper panics.
 func SkipIfHeld[J interface{ Run() }](l redlock.Locker, report func(err error)) func(J) J {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/witness"
 	"github.com/redquorum/locks/redlock"
 )
 
@@ -86,17 +87,30 @@ func (c *caller) runWithDo(a *acquisition, task *Task, lock redlock.Locker, rw *
 		c.recordEnd(a)
 		return nil
 	}
-	var err error
+	var err, released error
+	ctx := context.WithValue(context.Background(), releaseErrorKey{}, &released)
 	if task.Wait > 0 {
-		err = redlock.Do(context.Background(), lock, work)
-	} else if _, err = redlock.TryDo(context.Background(), lock, work); err == nil && !ran {
+		err = redlock.Do(ctx, lock, work)
+	} else if _, err = redlock.TryDo(ctx, lock, work); err == nil && !ran {
 		err = redlock.ErrNotAcquired
 	}
 	if !ran {
 		return c.onRefused(a, err)
 	}
-	c.onReleased(a, err)
+	c.onReleased(a, released)
 	return alive
+}
+
+// releaseErrorKey is the context key of an *error that receives the result of a release, which Do does not return.
+type releaseErrorKey struct{}
+
+// keepReleaseError is the call hook that serves releaseErrorKey.
+func keepReleaseError(ctx context.Context, call witness.Call) (ended func(*redlock.Lease, error)) {
+	return func(_ *redlock.Lease, err error) {
+		if released, ok := ctx.Value(releaseErrorKey{}).(*error); ok && call.Method == "Release" {
+			*released = err
+		}
+	}
 }
 
 // onRefused records a failed acquisition. It returns false if the client is closed.

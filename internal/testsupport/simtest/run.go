@@ -85,7 +85,7 @@ func (sim *simulation) connect(t *testing.T, i int) {
 	opts := []redlock.ClientOption{
 		redlock.WithNodeTimeout(sim.plan.timeout()),
 		redlock.WithLogger(slog.New(slog.DiscardHandler)),
-		bridge.Redlock.WithRand(own.Int64N),
+		bridge.Redlock.WithRand(own.Int64N), bridge.Redlock.WithCallHook(keepReleaseError),
 		redlock.WithLabel(""), // so that masters know a lease by its Holder only
 	}
 	if !sim.plan.Reclaim {

@@ -3,6 +3,8 @@ package fakelock
 import (
 	"context"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
@@ -26,6 +28,43 @@ func (c *conn) Scan(ctx context.Context, substring string, keep func(key string)
 		}
 	}
 	return keys, nil
+}
+
+// resubscribeDelay is the longest that a real client waits between attempts to subscribe.
+const resubscribeDelay = 5 * time.Second
+
+// Listen reports a restored subscription as late as a real client may. Otherwise a recovery would wake every waiter at
+// once.
+func (c *conn) Listen(channel string, onMessage func(message string), onState func(err error)) (stop func()) {
+	// The node calls back on one goroutine, which stopNode waits for.
+	hasFailed, cancel := false, func() {}
+	stopNode := c.Node.Listen(channel, onMessage, func(err error) {
+		cancel()
+		hasFailed = hasFailed || err != nil
+		if err == nil && hasFailed {
+			cancel = after(resubscribeDelay, func() { onState(nil) })
+		} else {
+			onState(err)
+		}
+	})
+	return func() {
+		stopNode()
+		cancel()
+	}
+}
+
+// after calls f after d. cancel prevents that, or waits for f to return.
+func after(d time.Duration, f func()) (cancel func()) {
+	done := make(chan struct{})
+	timer := time.AfterFunc(d, func() {
+		defer close(done)
+		f()
+	})
+	return sync.OnceFunc(func() {
+		if !timer.Stop() {
+			<-done
+		}
+	})
 }
 
 // Put applies any pending Hold or Lose and forwards the call to the master.

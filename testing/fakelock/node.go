@@ -41,7 +41,8 @@ func (n *Node) Drop() {
 	n.master.Start() // Drop overrides an earlier Stop
 }
 
-// Start undoes [Node.Stop] and [Node.Drop].
+// Start undoes [Node.Stop] and [Node.Drop]. As with real servers, a waiter notices that at its next attempt, by default
+// within about a second.
 func (n *Node) Start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

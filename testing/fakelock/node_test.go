@@ -250,3 +250,26 @@ func TestNode_LongOutageIsCheap(t *testing.T) {
 		}
 	}
 }
+
+// As with real servers, it is the waiter's next attempt that finds the masters back.
+func TestNode_StartWakesNoWaiter(t *testing.T) {
+	for _, fail := range []func(*fakelock.Node){(*fakelock.Node).Stop, (*fakelock.Node).Drop} {
+		for maxDelay, want := range map[time.Duration][2]time.Duration{
+			0:         {0, 1100 * time.Millisecond},
+			time.Hour: {time.Second, 6 * time.Second}, // until the client has subscribed again
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				f := fakelock.New(t, fakelock.WithNodes(1))
+				const outage = 70 * time.Second
+				fail(f.Node(0))
+				time.AfterFunc(outage, f.Node(0).Start)
+				began := time.Now()
+				m := f.Client().Mutex("a", redlock.WithRetry(redlock.RetryPolicy{MaxDelay: maxDelay}))
+				err := redlock.Do(t.Context(), m, func(context.Context) error { return nil })
+				if took := time.Since(began) - outage; err != nil || took < want[0] || took > want[1] {
+					t.Errorf("MaxDelay %v: error %v, %v after the recovery", maxDelay, err, took)
+				}
+			})
+		}
+	}
+}

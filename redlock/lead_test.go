@@ -124,7 +124,7 @@ func TestLead_CampaignsAfterWaitLimit(t *testing.T) {
 			cl.Nodes[0].Stop()
 			cl.Nodes[1].Stop()
 			return func() { cl.Nodes[0].Start(); cl.Nodes[1].Start() }
-		}, 10, 40, 6 * time.Second},
+		}, 100, 130, time.Second},
 	}
 	for limit, opt := range limits {
 		for name, test := range tests {

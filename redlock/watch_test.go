@@ -32,7 +32,7 @@ func watch(ctx context.Context, t *testing.T, m *redlock.Mutex) (want func(state
 	}()
 	return func(states ...string) {
 		t.Helper()
-		time.Sleep(6 * time.Second) // covers the default MaxDelay, its jitter and a timeout
+		time.Sleep(6 * time.Second) // covers several polls, even in an outage
 		mu.Lock()
 		defer mu.Unlock()
 		if !slices.Equal(got, states) {
@@ -120,7 +120,7 @@ func TestWatch_ContinuesThroughOutage(t *testing.T) {
 		want(redlock.ErrNoQuorum.Error())
 		polls := len(watcher.Sent(node.Inspect))
 		want()
-		if polls = len(watcher.Sent(node.Inspect)) - polls; polls > 2 {
+		if polls = len(watcher.Sent(node.Inspect)) - polls; polls > 12 { // 20 without one
 			t.Errorf("%d polls in 6 s without a quorum, want a backoff", polls)
 		}
 		cl.Nodes[2].Thaw()

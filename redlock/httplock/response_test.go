@@ -284,3 +284,55 @@ func TestMiddleware_KeepsOnlyTrailersBehindLogger(t *testing.T) {
 		}
 	}
 }
+
+// Wrappers that leave flushing to http.ResponseController.
+type (
+	unwrappingWriter struct{ http.ResponseWriter }
+	hijackingWriter  struct {
+		unwrappingWriter
+		http.Hijacker
+	}
+)
+
+func (w unwrappingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func TestMiddleware_SeesFlushThroughUnwrap(t *testing.T) {
+	type writer = http.ResponseWriter
+	flush := func(w writer) { _ = http.NewResponseController(w).Flush() }
+	unwrapping := func(w writer) writer { return unwrappingWriter{w} }
+	for name, tt := range map[string]struct {
+		wrap   func(writer) writer
+		work   func(writer)
+		status int
+		body   string
+	}{
+		"flush":    {unwrapping, flush, 200, ""},
+		"write":    {unwrapping, func(w writer) { _, _ = io.WriteString(w, "paid") }, 200, "paid"},
+		"deadline": {unwrapping, func(w writer) { _ = http.NewResponseController(w).SetReadDeadline(time.Time{}) }, 503, unavailableText},
+		"flush that is not supported": {
+			func(w writer) writer { return unwrappingWriter{struct{ writer }{w}} }, flush, 503, unavailableText,
+		},
+		"flush of a hijacker": {
+			func(w writer) writer {
+				hijacker, _ := w.(http.Hijacker)
+				return hijackingWriter{unwrappingWriter{w}, hijacker}
+			}, flush, 200, "",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var outer writer
+			locked := loseAfter(t, func(w writer) {
+				_, isHijacker := w.(http.Hijacker)
+				_, wasHijacker := outer.(http.Hijacker)
+				if u, ok := w.(interface{ Unwrap() writer }); !ok || u.Unwrap() != outer || isHijacker != wasHijacker {
+					t.Errorf("the handler has got a %T for a %T", w, outer)
+				}
+				tt.work(w)
+			})
+			wantResponse(t, post(t, http.HandlerFunc(func(w writer, r *http.Request) {
+				outer = tt.wrap(w)
+				locked.ServeHTTP(outer, r)
+			})), tt.status, tt.body)
+		})
+	}
+}

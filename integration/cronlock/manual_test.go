@@ -11,9 +11,10 @@ import (
 )
 
 // The lines of docs/primitives.md. They are only compiled here; the other tests run these calls.
-var _ = func(client *redlock.Client) (gocron.SchedulerOption, cron.Chain) {
+var _ = func(client *redlock.Client) (gocron.SchedulerOption, gocron.JobOption, cron.Chain) {
 	hold := redlock.WithMinHold(30 * time.Second)
 	locker := cronlock.NewLocker[gocron.Lock](client, hold)
+	name := gocron.WithName("report")
 	once := cronlock.SkipIfHeld[cron.Job](client.Mutex("report", hold), nil)
-	return gocron.WithDistributedLocker(locker), cron.NewChain(once)
+	return gocron.WithDistributedLocker(locker), name, cron.NewChain(once)
 }

@@ -4,10 +4,11 @@
 //
 //	locker := cronlock.NewLocker[gocron.Lock](client, redlock.WithMinHold(30*time.Second))
 //	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
+//	job, err := scheduler.NewJob(gocron.CronJob("0 3 * * *", false), gocron.NewTask(report), gocron.WithName("report"))
 //
-// The lock is named after the job, and gocron names a job after its function by default. Jobs created from one
-// function, for example in a loop, therefore share a lock and skip each other. Use gocron.WithName to give each a
-// distinct name that is the same on every host.
+// The lock is named after the job, so give each job a distinct name that is the same on every host. By default gocron
+// names a job after its function, as in main.main.func1. Jobs of one function, or of two programs, then skip each other,
+// and a build with another Go version can run a job twice.
 //
 // With github.com/robfig/cron/v3:
 //
@@ -53,10 +54,11 @@ type Locker[L unlocker] struct {
 	client *redlock.Client
 	opts   []redlock.Option
 
-	mu       sync.Mutex
-	lastJob  map[string]context.Context // most recent caller, by function name
-	warnOnce sync.Once
-	failures failureLog
+	mu            sync.Mutex
+	lastJob       map[string]context.Context // most recent caller, by function name
+	warnOnce      sync.Once
+	failures      failureLog
+	functionNames functionNameLog
 }
 
 // NewLocker returns a [Locker] whose mutexes use client and opts. Leases are renewed automatically by default.
@@ -72,13 +74,14 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 // of [redlock.Mutex.TryAcquire], or of [redlock.Mutex.Acquire] if l.Wait is set.
 //
 // gocron reports errors only to listeners, so Lock also logs to [slog.Default] when a job starts to be skipped because
-// of a failure, or because its wait has ended while the lock was still held. It also logs once if jobs contend because
-// they are named after the same function.
+// of a failure, or because its wait has ended while the lock was still held. It also logs each name that looks like a
+// function's once, and once if jobs contend because they are named after the same function.
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	defer func() { l.failures.record(key, l.Wait, err) }()
 	if _, ok := any(leaseUnlocker{}).(L); !ok {
 		return lock, fmt.Errorf("cronlock: a Locker of %T does not work: write NewLocker[gocron.Lock]", lock)
 	}
+	l.functionNames.record(key)
 	m := l.client.Mutex(key, l.opts...)
 	acquire := m.TryAcquire
 	if l.Wait {

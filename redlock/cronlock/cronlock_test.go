@@ -96,6 +96,7 @@ func TestLocker_ReportsNameCollision(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	log.Reset() // of the warning about the name itself
 	if err := skipped(acme, function); strings.Contains(err, advice) {
 		t.Errorf("the same job, too soon: %s", err)
 	}

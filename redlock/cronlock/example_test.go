@@ -23,7 +23,8 @@ func ExampleLocker() {
 	defer client.Close()
 	locker := cronlock.NewLocker[Lock](client, redlock.WithMinHold(30*time.Second))
 
-	// With gocron.WithDistributedLocker(locker), the scheduler does the following for each run.
+	// With gocron.WithDistributedLocker(locker), the scheduler does the following for each run of a job with
+	// gocron.WithName("report").
 	ctx := context.Background()
 	lock, err := locker.Lock(ctx, "report")
 	if err != nil {

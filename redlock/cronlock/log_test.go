@@ -3,6 +3,8 @@ package cronlock_test
 import (
 	"context"
 	"log/slog"
+	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -104,5 +106,25 @@ func TestDelayedJob_LogsThatItGaveUp(t *testing.T) {
 				f.Node(0).Start()
 			}
 		})
+	}
+}
+
+func TestLocker_LogsFunctionNameOnce(t *testing.T) {
+	wantLog := captureLog(t)
+	nameOf := func(f any) string { return runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name() } // as gocron does
+	locker := cronlock.NewLocker[gocronLock](fakelock.New(t).Client())
+	for name, lines := range map[string]int{
+		"main.main.func1": 1, "main.report": 1, "example.org/lib.Start.func2.1": 1,
+		nameOf(func() {}): 1, nameOf(t.Fail): 1, nameOf(captureLog): 1,
+		"report": 0, "billing.daily": 0, "exports/users.csv": 0, "maintenance.func": 0,
+	} {
+		for range 2 {
+			lock, err := locker.Lock(t.Context(), name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = lock.Unlock(t.Context())
+		}
+		wantLog(lines, strings.Repeat(name, lines))
 	}
 }

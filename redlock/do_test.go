@@ -395,6 +395,22 @@ func TestDo_InvalidArguments(t *testing.T) {
 	})
 }
 
+func TestWrap_CopiesNameAndOptions(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		name, overwrite := locktest.RequestString("a")
+		opts := []redlock.Option{redlock.WithWait(time.Second)}
+		lockedName := redlock.Wrap(cl.Client().Client, name, func(ctx context.Context, _ int) (string, error) {
+			lease, _ := redlock.FromContext(ctx)
+			return lease.Name(), nil
+		}, opts...)
+		overwrite()
+		opts[0] = redlock.WithTTL(-1)
+		if got, err := lockedName(t.Context(), 0); got != "a" || err != nil {
+			t.Errorf("it has locked %q, error %v", got, err)
+		}
+	})
+}
+
 func TestWrap_RunsUnderLock(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()

@@ -101,10 +101,27 @@ func (f *Fake) witness(ctx context.Context, w witness.Call) (ended func(l *redlo
 		defer f.mu.Unlock()
 		c.Pending, c.Took, c.Err = false, time.Since(c.Time), err
 		if l != nil {
-			f.leases = slices.DeleteFunc(f.leases, func(l trackedLease) bool { return hasEnded(l) && !isDetached(l) })
-			f.leases = append(f.leases, trackedLease{l, callSite})
+			f.track(trackedLease{l, callSite})
 		}
 	}
+}
+
+// track records a new lease. The caller holds mu.
+func (f *Fake) track(l trackedLease) {
+	f.leases = appendLease(f.leases, l)
+	for _, name := range slices.Compact(append(l.Names(), l.Name())) { // only a group's name differs
+		f.leasesByName[name] = appendLease(f.leasesByName[name], l)
+	}
+}
+
+// appendLease drops the ended leases only when the list is full, and then leaves room for as many again, so that it takes
+// constant time on average.
+func appendLease(list []trackedLease, l trackedLease) []trackedLease {
+	if len(list) == cap(list) {
+		list = slices.DeleteFunc(list, func(l trackedLease) bool { return hasEnded(l) && !isDetached(l) })
+		list = slices.Grow(list, len(list))
+	}
+	return append(list, l)
 }
 
 // findCallSite returns the file and line from which the code under test called package redlock.

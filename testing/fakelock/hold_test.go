@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/testing/fakelock"
 )
@@ -354,5 +355,15 @@ func TestHold_LogsUnusedName(t *testing.T) {
 	const want = `fakelock: Hold("a,b"): nobody has asked for that name; the code has asked for ["a" "b"]`
 	if r.Failed() || len(r.log) != 1 || r.log[0] != want {
 		t.Errorf("failed: %v, log %q", r.Failed(), r.log)
+	}
+}
+
+func TestHold_CopiesName(t *testing.T) {
+	f := fakelock.New(t)
+	name, overwrite := locktest.RequestString("seat")
+	f.Hold(name)
+	overwrite()
+	if _, err := f.Client().Mutex("seat").TryAcquire(t.Context()); !errors.Is(err, redlock.ErrHeld) {
+		t.Errorf("error %v, want %v", err, redlock.ErrHeld)
 	}
 }

@@ -28,8 +28,8 @@ var primitives = []struct {
 		if err != nil {
 			return err
 		}
-		err = work(lease.Context()) // canceled if the lease is lost
-		return errors.Join(err, lease.Release(ctx))
+		err = work(lease.Context())                 // canceled if the lease is lost
+		return errors.Join(err, lease.Release(ctx)) // can fail after finished work
 	}},
 	{"mutex", []string{"invoice:42"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		invoice := client.Mutex("invoice:42", redlock.WithWait(5*time.Second))

@@ -17,8 +17,6 @@ var readmeOptions = []redlock.ClientOption{
 	redlock.WithKeyPrefix(""),
 	redlock.WithTTL(8 * time.Second),
 	redlock.WithWait(5 * time.Second),
-	redlock.WithRestartGuard(true),
-	redlock.WithMaxTTL(8 * time.Second),
 }
 
 // eachClient calls f in a bubble with each client that the README shows.

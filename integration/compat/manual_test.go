@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// manualUsage returns the command lines of the command's manual, in both set-ups that the README recommends.
+// manualUsage returns the command lines of the command's manual, on three masters, and on one with the restart guard.
 func manualUsage(t *testing.T) usage {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(currentTree, "docs", "cli.md"))

@@ -38,7 +38,7 @@ type fault struct {
 	begin, end func(m *masters.Master)
 	then       func(m *masters.Master) // follows begin on all of them, so that no lease is repaired in between
 	most       promise                 // if most masters have it
-	only       promise                 // if there is only one master, without the restart guard; default: most
+	only       promise                 // if there is only one master, with default settings; default: most
 	shared     promise                 // for readers and writers, if most masters have it; default: most
 	forgets    bool                    // the master is silent after it
 }
@@ -48,7 +48,7 @@ var faults = []fault{
 	{name: "killed", begin: (*masters.Master).Kill, end: (*masters.Master).Restart, most: lost, forgets: true},
 	{
 		name: "restarted without its data", begin: (*masters.Master).Kill, then: (*masters.Master).Restart, end: func(*masters.Master) {},
-		most: lost, only: replaced, forgets: true,
+		most: lost, only: works, forgets: true,
 	},
 	{name: "cut off from the network", start: masters.Reach, begin: (*masters.Master).Disconnect, end: (*masters.Master).Connect, most: lost},
 	{
@@ -77,7 +77,7 @@ type spread struct {
 
 func (s spread) String() string {
 	if !s.guarded {
-		return fmt.Sprintf("%d of %d, no restart guard", s.ill, s.of)
+		return fmt.Sprintf("%d of %d, default settings", s.ill, s.of)
 	}
 	return fmt.Sprintf("%d of %d", s.ill, s.of)
 }
@@ -157,12 +157,16 @@ func play(t *testing.T, f fault, s spread, seen *table) {
 		start = f.start
 	}
 	all := start(t, s.of)
-	c, ttl := open(t, all, f.promise("", s), redlock.WithRestartGuard(s.guarded))
+	var guard []redlock.ClientOption
+	if s.guarded {
+		guard = append(guard, redlock.WithRestartGuard(true))
+	}
+	c, ttl := open(t, all, f.promise("", s), guard...)
 	held := make([]*redlock.Lease, len(primitives))
 	for i, p := range primitives {
 		held[i] = acquire(t, p.lock(c, p.name, redlock.WithTTL(ttl), redlock.WithAutoExtend(true)))
 	}
-	competitor, _ := open(t, all, works, redlock.WithRestartGuard(s.guarded))
+	competitor, _ := open(t, all, works, guard...)
 	if err := acquire(t, competitor.Mutex("connect")).Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -31,14 +31,13 @@ quarantine expires.
 
 - **works:** nobody notices. Under a minority fault, exactly one of two competing clients gets a free lock.
 - **held only:** held locks go on, but no new ones are granted.
-- **new only:** held locks are lost, but new ones are granted.
 - **stops:** held locks are lost, and no new ones are granted.
 
 `
 
 const footnote = `
-† Without the restart guard, a lock that the master has lost, or that its replica has missed, can be granted twice.
-` + "`min-replicas-to-write`" + ` does not prevent that: it only stops a master that has lost its replicas.
+† The other columns have the restart guard. Without it, a holder must [reclaim](guarantees.md#restarts-without-the-restart-guard)
+its lock in time, or that can be granted twice.
 `
 
 // write writes the table. Kinds of locks with the same row share it.

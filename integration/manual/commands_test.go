@@ -38,8 +38,8 @@ func TestOneMaster_FirstPauseTakenAhead(t *testing.T) {
 	requireLong(t)
 	t.Parallel()
 	d := deployment{urls: redistest.URLs(startMasters(t, 1))}
-	script := page(t, "README.md").find(t, "((?:export .*\n)*redlock doctor [^`\n]*--wait[^`\n]*)")[0]
+	script := section(t, "One Redis").find(t, "((?:export .*\n)*redlock doctor [^`\n]*--wait[^`\n]*)")[0]
 	d.run(t, regexp.MustCompile(`REDLOCK_NODES=\S+`).ReplaceAllString(script, "REDLOCK_NODES="+d.urls[0]))
-	_, err := d.open(t, redlock.WithKeyPrefix("")).Mutex("job").TryAcquire(t.Context())
+	_, err := d.open(t, redlock.WithKeyPrefix(""), redlock.WithRestartGuard(true)).Mutex("job").TryAcquire(t.Context())
 	must(t, err)
 }

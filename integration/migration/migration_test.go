@@ -12,7 +12,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -80,8 +79,6 @@ func TestMigration_DefaultPrefixGivesTwoHolders(t *testing.T) {
 func startRedis(t *testing.T) (connect func() *redis.Client) {
 	t.Helper()
 	master := redistest.Start(t, 1)[0]
-	runID := master.DB.InfoMap(t.Context(), "server").Item("Server", "run_id")
-	master.DB.Set(t.Context(), node.RecordKey(""), runID, 0) // as after redlock doctor --wait
 	sentinel, _ := redistest.StartSentinel(t, master)
 	return func() *redis.Client {
 		rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m0", SentinelAddrs: []string{sentinel}})

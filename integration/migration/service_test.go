@@ -53,8 +53,6 @@ func guideClient(t *testing.T, rdb *redis.Client) *redlock.Client {
 		redlock.WithKeyPrefix(""),
 		redlock.WithTTL(8*time.Second),
 		redlock.WithWait(5*time.Second),
-		redlock.WithRestartGuard(true),
-		redlock.WithMaxTTL(8*time.Second),
 	)
 	if err != nil {
 		t.Fatal(err)

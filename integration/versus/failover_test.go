@@ -23,18 +23,26 @@ const failoverTTL = 8 * time.Second
 // Sentinel, and the master has two replicas and min-replicas-to-write. It runs only if REDLOCK_ROUNDS is set, as by
 // make versus; the package faults tests such failovers in make test.
 func TestFailover(t *testing.T) {
+	playRounds(t, "Sentinel replaces the only master", failOver, map[string]opener{
+		ours.name: openDefault, ours.name + " with the restart guard": openGuarded, redsyncs.name: openRedsyncExpert,
+	})
+}
+
+// playRounds plays a fault with each library, and reports how often it went wrong.
+func playRounds(t *testing.T, fault string, play func(*testing.T, opener) (wrong bool), libraries map[string]opener) {
+	t.Helper()
 	rounds, err := strconv.Atoi(os.Getenv("REDLOCK_ROUNDS"))
 	if err != nil {
 		t.Skip("REDLOCK_ROUNDS is not set")
 	}
-	for library, open := range map[string]opener{ours.name: openGuarded, redsyncs.name: openRedsyncExpert} {
+	for library, open := range libraries {
 		var wrong atomic.Int32
 		var running errgroup.Group
 		running.SetLimit(10) // a round mostly waits
 		for range rounds {
 			running.Go(func() error {
 				t.Run(library, func(t *testing.T) {
-					if failOver(t, open) {
+					if play(t, open) {
 						wrong.Add(1)
 					}
 				})
@@ -42,8 +50,8 @@ func TestFailover(t *testing.T) {
 			})
 		}
 		_ = running.Wait()
-		t.Logf("Sentinel replaces the only master: %s: wrong in %d of %d rounds", library, wrong.Load(), rounds)
-		if library == ours.name && wrong.Load() > 0 {
+		t.Logf("%s: %s: wrong in %d of %d rounds", fault, library, wrong.Load(), rounds)
+		if library != redsyncs.name && wrong.Load() > 0 {
 			t.Errorf("%d of %d rounds went wrong", wrong.Load(), rounds)
 		}
 		if library == redsyncs.name && rounds >= 20 && wrong.Load() == 0 {

@@ -19,7 +19,7 @@ func (g *generator) planReclaims(p *Plan) {
 		c.Offset = g.upTo(900*ms) - 450*ms
 		for _, tasks := range c.Callers {
 			for i := range tasks {
-				tasks[i].MinHold, tasks[i].Force = 0, false // the limit "A restart without the restart guard"
+				tasks[i].MinHold, tasks[i].Force = 0, false // reclaims cover neither
 			}
 		}
 		p.Clients = append(p.Clients, c)

@@ -3,6 +3,7 @@
 package galera_test
 
 import (
+	"context"
 	"crypto/rand"
 	"database/sql"
 	"os"
@@ -49,9 +50,9 @@ func newStores(t *testing.T, first, second *server, hasTrigger bool) (a, b store
 	a, b = openOn(first), openOn(second)
 	must(t, a.guard.EnsureSchema(t.Context()))
 	if hasTrigger {
-		for statement := range strings.Lines(fromManual(t, "```sql\n(.*?)```")) {
-			execute(t, a.db, statement)
-		}
+		execute(t, a.db, "ALTER TABLE fencing_tokens ADD checks bigint NOT NULL DEFAULT 0")
+		execute(t, a.db, "CREATE TRIGGER fencing_tokens_checks BEFORE UPDATE ON fencing_tokens "+
+			"FOR EACH ROW SET NEW.checks = OLD.checks + 1")
 	}
 	execute(t, a.db, "CREATE TABLE payments (id serial PRIMARY KEY)")
 	execute(t, a.db, "CREATE TABLE imports (id serial PRIMARY KEY)")
@@ -59,6 +60,23 @@ func newStores(t *testing.T, first, second *server, hasTrigger bool) (a, b store
 	b.catchUp(t)
 	must(t, b.guard.EnsureSchema(t.Context()))
 	return a, b
+}
+
+// oldGuard returns a guard that has been told that its server is single, so it sends the statements of v1.4.4.
+func (s store) oldGuard(t *testing.T) *fencing.SQLGuard {
+	t.Helper()
+	guard := fencing.NewSQLGuard(s.db, fencing.MySQL)
+	tx, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	query := func(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+		if strings.HasPrefix(query, "SHOW GLOBAL") {
+			query = "SHOW GLOBAL VARIABLES WHERE false"
+		}
+		return tx.QueryContext(ctx, query, args...)
+	}
+	must(t, fencing.CheckTxQuery(t.Context(), guard, query, "unused", oldToken))
+	must(t, tx.Rollback())
+	return guard
 }
 
 // catchUp waits until s has applied all commits of the cluster.

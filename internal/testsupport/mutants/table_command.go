@@ -1,7 +1,22 @@
 package main
 
-// commandMutants cover the checks of redlock doctor and the supervisor of redlock run.
+const (
+	cli     = "cmd/redlock/internal/cli/"
+	cliRoot = "cmd/redlock/internal/root/"
+)
+
+// commandMutants cover the command line, the checks of redlock doctor, and redlock run.
 var commandMutants = []mutant{
+	{"usage: a stray argument shows its password", cli + "flags.go",
+		"Redact(args[0])", "args[0]",
+		test(cli, "TestUsage_HidesPasswordOfMisplacedURL")},
+	{"usage: an unknown command shows its password", cliRoot + "root.go",
+		"cli.Redact(args[0])", "args[0]",
+		test(cli, "TestUsage_HidesPasswordOfMisplacedURL")},
+	{"usage: a flag's error shows a password", cliRoot + "root.go",
+		"value = cli.Redact(value)", "",
+		test(cli, "TestUsage_HidesPasswordOfMisplacedURL")},
+
 	{"balancer: doctor does not report it", doctor + "finding.go",
 		"checkBalancers, ", "",
 		test(doctor, "TestDoctor_NamesBalancedAddress")},

@@ -3,6 +3,7 @@ package main
 const (
 	cli     = "cmd/redlock/internal/cli/"
 	cliRoot = "cmd/redlock/internal/root/"
+	cliRun  = "cmd/redlock/internal/run/"
 )
 
 // commandMutants cover the command line, the checks of redlock doctor, and redlock run.
@@ -16,6 +17,9 @@ var commandMutants = []mutant{
 	{"usage: a flag's error shows a password", cliRoot + "root.go",
 		"value = cli.Redact(value)", "",
 		test(cli, "TestUsage_HidesPasswordOfMisplacedURL")},
+	{"usage: a leading zero makes a number octal", cli + "flags.go",
+		"strconv.Atoi(text)", "strconv.ParseInt(text, 0, 0)",
+		test(cliRun, "TestRun_ReadsNumbersAsDecimal")},
 
 	{"balancer: doctor does not report it", doctor + "finding.go",
 		"checkBalancers, ", "",

@@ -29,7 +29,7 @@ type Options struct {
 func (o *Options) RegisterFlags(cmd *cobra.Command) {
 	o.Config.RegisterFlags(cmd)
 	o.RegisterMaxTTL(cmd)
-	o.TTL = cli.DefaultTTL
+	o.TTL, o.conflictCode = cli.DefaultTTL, cli.ExitNotAcquired
 	f := cmd.Flags()
 	f.Var(durationflag.New(&o.wait, 0), "wait",
 		"timeout for acquiring the lock; 0 waits only for a quarantine, not for other holders (default: no limit)")
@@ -37,7 +37,7 @@ func (o *Options) RegisterFlags(cmd *cobra.Command) {
 	f.BoolVarP(&o.Quiet, "quiet", "q", false,
 		"omit contention messages and advice; print only errors and warnings of a real risk")
 	f.StringVar(&o.Label, "label", "", "holder name shown to other clients (default: host and PID)")
-	f.IntVarP(&o.conflictCode, "conflict-exit-code", "E", cli.ExitNotAcquired, "exit `CODE` if the lock is held elsewhere")
+	f.VarP((*cli.Decimal)(&o.conflictCode), "conflict-exit-code", "E", "exit `CODE` if the lock is held elsewhere")
 	cli.DisableFileCompletion(cmd, "wait", "conflict-exit-code", "label")
 }
 

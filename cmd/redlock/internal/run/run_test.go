@@ -16,6 +16,7 @@ import (
 	"github.com/redquorum/locks/cmd/redlock/internal/supervise"
 	"github.com/redquorum/locks/internal/env"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
+	"github.com/redquorum/locks/redlock"
 )
 
 func TestRun_ExecutesCommand(t *testing.T) {
@@ -338,4 +339,21 @@ func TestRun_WaitReportsLaterOutage(t *testing.T) {
 	redistest.Eventually(t, "it waits", func() bool { return clitest.QueueLength(t, []*redistest.Server{server}, "job") == 1 })
 	server.Kill()
 	r.ExpectText(cli.ExitNoQuorum, "wait expired: no quorum")
+}
+
+func TestRun_ReadsNumbersAsDecimal(t *testing.T) {
+	t.Parallel()
+	sh := clitest.NewShell(t)
+	_, client := sh.StartMasters()
+	clitest.MustAcquire(t, client.Mutex("job", redlock.WithAutoExtend(true)))
+	sh.Expect(75, "", "run", "--wait", "0", "-E", "075", "job", "--", "true")
+	sh.Expect(9, "", "lock", "--for", "1m", "--wait", "0", "-E", "09", "job")
+	for range 9 {
+		clitest.MustAcquire(t, client.Semaphore("pool", 10, redlock.WithAutoExtend(true)))
+	}
+	sh.Expect(0, "", "run", "--wait", "0", "--permits", "010", "pool", "--", "true")
+	for _, number := range []string{"0x10", "0b1", "1_0", "1.0", "", "99999999999999999999"} {
+		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "--permits", number, "pool", "--", "true")
+		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "-E", number, "pool", "--", "true")
+	}
 }

@@ -298,6 +298,18 @@ func TestRun_SuggestsShell(t *testing.T) {
 	nodes := []string{"redis://127.0.0.1:1"}
 	clitest.Start(t, nodes, "run", "job", "--", "echo `date` $X").Expect(cli.ExitNotFound, 1, "use a shell: -- sh -c 'echo `date` $X'\n")
 	clitest.Start(t, nodes, "run", "job", "--", "# first\nsecond").Expect(cli.ExitNotFound, 1, "insert sh and -c before it\n")
+	for line, wantsHint := range map[string]bool{
+		"cd /tmp": true, "cd": true, ". ./env": true, "source env": true, "export A=b": true, "exec job": true, "umask 077": true,
+		"A=b job": true, "PATH=/no/bin job": true, "_a1=": true,
+		"cdx /tmp": false, "xcd /tmp": false, "./cd /tmp": false, "./a=b": false, "job A=b": false, "--ttl=5s job": false,
+	} {
+		args := append([]string{"run", "job", "--"}, strings.Fields(line)...)
+		r := clitest.StartWithEnv(t, []string{"PATH=" + t.TempDir()}, nodes, args...) // macOS has a program cd
+		r.Expect(cli.ExitNotFound, 1, "")
+		if stderr := r.Stderr.String(); strings.Contains(stderr, "-- sh -c") != wantsHint {
+			t.Errorf("%s: stderr is %q, want a hint: %t", line, stderr, wantsHint)
+		}
+	}
 }
 
 func TestRun_ExportsPermit(t *testing.T) {

@@ -60,6 +60,17 @@ func TestRun_LostLeaseEndsCommandAndChild(t *testing.T) {
 	run.wantExit(t, exitLeaseLost)
 }
 
+func TestRun_FailsAfterKillingChild(t *testing.T) {
+	t.Parallel()
+	master := miniredis.RunT(t)
+	run, command := startRun(t, master)
+	child := command.startChild(t)
+	command.order(t, 0)
+	run.wantExit(t, exitLeaseLost)
+	child.wantEnded(t, "its child")
+	wantLocked(t, master, false)
+}
+
 func TestRun_DeathEndsCommandAndChild(t *testing.T) {
 	t.Parallel()
 	master := miniredis.RunT(t)

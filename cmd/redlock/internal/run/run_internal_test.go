@@ -11,7 +11,7 @@ import (
 
 func TestLeftoversError_RecommendsSetsidOnlyOnUnix(t *testing.T) {
 	for goos, want := range map[string]bool{"linux": true, "darwin": true, "windows": false} {
-		if err := leftoversError(goos); strings.Contains(err.Error(), "setsid") != want {
+		if err := leftoversError(goos, nil); strings.Contains(err.Error(), "setsid") != want {
 			t.Errorf("%s: %q: mentions setsid = %t, want %t", goos, err, !want, want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -28,6 +29,22 @@ func (d *descendants) groups() map[int]bool {
 	session, _ := unix.Getsid(0) // cannot fail for the caller
 	self := os.Getpid()
 	return groupsBelow(session, d.inherited, func(p procStat) bool { return p.parent == self })
+}
+
+// leftoverNames returns the sorted names of the programs that cleanUp would kill.
+func (p *process) leftoverNames() (names []string) {
+	if !p.hasLeftovers() {
+		return nil
+	}
+	session, _ := unix.Getsid(0) // cannot fail for the caller
+	groups := p.descendants.groups()
+	for _, member := range sessionProcesses(session) {
+		if groups[member.group] && !member.isZombie && unix.Kill(member.pid, 0) == nil {
+			names = append(names, member.name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // abandonedGroups returns the process groups that a dead redlock has left in its session. Their link to redlock is
@@ -67,6 +84,7 @@ func groupsBelow(session int, spared map[int]bool, isRoot func(procStat) bool) m
 
 type procStat struct {
 	pid, parent, group, session int
+	name                        string // of the program, up to 15 bytes
 	isZombie                    bool
 }
 
@@ -109,9 +127,11 @@ func readProcStat(pid int) (procStat, error) {
 	if err != nil {
 		return p, err
 	}
-	fields := stat[bytes.LastIndexByte(stat, ')')+1:] // the command name may contain spaces and parentheses
+	end := bytes.LastIndexByte(stat, ')') // the name may contain spaces and parentheses
+	_, name, _ := bytes.Cut(stat[:max(end, 0)], []byte("("))
+	p.name = string(name)
 	var state string
-	_, err = fmt.Sscan(string(fields), &state, &p.parent, &p.group, &p.session)
+	_, err = fmt.Sscan(string(stat[end+1:]), &state, &p.parent, &p.group, &p.session)
 	p.isZombie = state == "Z"
 	return p, err
 }

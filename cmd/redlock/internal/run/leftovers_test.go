@@ -1,0 +1,64 @@
+//go:build unix
+
+package run_test
+
+import (
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+func TestRun_FailsAfterKillingLeftovers(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	const handlesSignal = `trap '' TERM; sleep 60 & trap 'exit 0' TERM; kill $PPID; wait`
+	cases := []struct {
+		name, flags, script string
+		code                int
+		programs            string // in the message
+		staysHeld           bool
+	}{
+		{"success", "", "sleep 60 | cat & sleep 60 &", cli.ExitLeaseLost, "(cat, sleep)", true},
+		{"success after a signal", "", handlesSignal, cli.ExitLeaseLost, "(sleep)", true},
+		{"failure", "", "sleep 60 & exit 3", 3, "(sleep)", false},
+		{"the default was passed", "--kill-after 5s", "sleep 60 &", 0, "(sleep)", true},
+		{"zero was passed", "--kill-after 0", "sleep 60 &", 0, "", true},
+	}
+	runs := make([]*clitest.Process, len(cases)) // at once, as each takes the default of --kill-after
+	for i, tt := range cases {
+		flags := strings.Fields("run --ttl 1m --min-hold 1h --release-on-failure -q " + tt.flags)
+		runs[i] = clitest.Start(t, nodes, slices.Concat(flags, []string{tt.name, "--", "sh", "-c", tt.script})...)
+	}
+	for i, tt := range cases {
+		t.Run(tt.name, func(t *testing.T) {
+			r := runs[i]
+			r.T = t
+			r.Expect(tt.code, 1, "killed the processes")
+			wants := []string{"wait for them", "pass --kill-after", "setsid is spared, but runs without the lock"}
+			if runtime.GOOS == "linux" {
+				wants = append(wants, tt.programs)
+			}
+			for _, want := range wants {
+				if stderr := r.Stderr.String(); !strings.Contains(stderr, want) {
+					t.Errorf("stderr %q lacks %q", stderr, want)
+				}
+			}
+			if code := clitest.TryLock(t, nodes, tt.name).Wait(); (code == cli.ExitNotAcquired) != tt.staysHeld {
+				t.Errorf("the next run exits with %d, want a minimum hold: %t", code, tt.staysHeld)
+			}
+		})
+	}
+}
+
+func TestRun_SucceedsIfLeftoversFinish(t *testing.T) {
+	t.Parallel()
+	nodes := redistest.URLs(redistest.Start(t, 1))
+	for _, script := range []string{"sleep 0.1 & wait", "while kill -0 $$ 2>/dev/null; do :; done &"} {
+		clitest.Start(t, nodes, "run", "job", "--", "sh", "-c", script).Expect(0, 0, "")
+	}
+}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"errors"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/cli"
 	"github.com/redquorum/locks/redlock"
@@ -35,8 +34,8 @@ func grantsTwice(ctx context.Context, config *cli.Config, client *redlock.Client
 	}
 	defer func() { _ = lease.Release(ctx) }()
 	for range rivalCount {
-		if err := tryAsNewClient(ctx, config, name); !errors.Is(err, redlock.ErrHeld) {
-			return err == nil && lease.Verify(ctx) == nil // otherwise the master has lost the lock, as in a restart
+		if tryAsNewClient(ctx, config, name) == nil { // after an error, the next rival may reach a server that works
+			return lease.Verify(ctx) == nil // otherwise the master has lost the lock, as in a restart
 		}
 	}
 	return false

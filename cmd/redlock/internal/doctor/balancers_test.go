@@ -77,6 +77,30 @@ func TestDoctor_TriesEightRivals(t *testing.T) {
 	expectBalanced(t, address, address)
 }
 
+// brokenServers return the address of a server that fails every acquire.
+var brokenServers = map[string]func(t *testing.T) string{
+	"dead": func(t *testing.T) string { return "127.0.0.1:" + redistest.FreePort(t) },
+	"full": func(t *testing.T) string { return redistest.Start(t, 1, "--maxmemory", "1")[0].Addr },
+}
+
+func TestDoctor_GoesOnAfterRivalFails(t *testing.T) {
+	t.Parallel()
+	for name, start := range brokenServers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers, broken, connections := redistest.Start(t, 2), start(t), 0
+			address := divertRivals(t, servers[0], servers[0].Addr, func() string {
+				connections++
+				if connections < 6 {
+					return broken
+				}
+				return servers[1].Addr
+			})
+			expectBalanced(t, address, address)
+		})
+	}
+}
+
 func TestDoctor_KeepsOtherFindingsOfBalancedAddress(t *testing.T) {
 	t.Parallel()
 	for policy, finding := range map[string]string{"allkeys-lru": " may evict keys", "noeviction": " writes no append-only file"} {

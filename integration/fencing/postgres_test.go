@@ -18,6 +18,8 @@ func TestPostgreSQL(t *testing.T) {
 		"a transaction that has failed is not taken for written": swallowedFailure,
 		"a name that cannot be stored is refused":                impossibleName,
 		"other libraries may begin the transaction":              otherLibraries,
+		"a pgx pool is enough":                                   pgxPool,
+		"a statement can outlive its client":                     killedClient,
 		"GORM fails without a panic if it cannot prepare":        unpreparedByGORM,
 		"a role need not create tables":                          restrictedRole,
 		"the last piece is sold once":                            lastPiece,

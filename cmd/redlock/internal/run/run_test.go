@@ -365,7 +365,7 @@ func TestRun_ReadsNumbersAsDecimal(t *testing.T) {
 	}
 	sh.Expect(0, "", "run", "--wait", "0", "--permits", "010", "pool", "--", "true")
 	for _, number := range []string{"0x10", "0b1", "1_0", "1.0", "", "99999999999999999999"} {
-		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "--permits", number, "pool", "--", "true")
-		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "-E", number, "pool", "--", "true")
+		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "--wait", "0", "--permits", number, "pool", "--", "true")
+		sh.Expect(cli.ExitUsage, "want a decimal integer", "run", "--wait", "0", "-E", number, "pool", "--", "true")
 	}
 }

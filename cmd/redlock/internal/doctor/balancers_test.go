@@ -13,7 +13,10 @@ import (
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
-const grantedTwice = " granted one lock to two clients"
+const (
+	grantedTwice = " granted one lock to two clients"
+	unchecked    = " could not be checked for a load balancer"
+)
 
 // hasProbeLock reports whether s has one of doctor's temporary mutexes.
 func hasProbeLock(s *redistest.Server) bool { return len(s.Keys("lock:"+doctor.ProbePrefix+"*")) > 0 }
@@ -40,11 +43,13 @@ func expectBalanced(t *testing.T, address string, urls ...string) (output string
 	return output
 }
 
-func expectNoFailure(t *testing.T, url string) {
+func expectNoFailure(t *testing.T, url string) (output string) {
 	t.Helper()
-	if code, output := runDoctor(t, url); code >= doctor.ExitFailures {
+	code, output := runDoctor(t, url)
+	if code >= doctor.ExitFailures {
 		t.Errorf("exit code %d, want no failure:\n%s", code, output)
 	}
+	return output
 }
 
 func TestDoctor_NamesBalancedAddress(t *testing.T) {
@@ -101,6 +106,28 @@ func TestDoctor_GoesOnAfterRivalFails(t *testing.T) {
 	}
 }
 
+// Apart from the check, the master is flawless. Only the first rivals fail, and the others find the lock held.
+func TestDoctor_WarnsIfRivalFails(t *testing.T) {
+	t.Parallel()
+	for name, start := range brokenServers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server, broken, connections := redistest.Start(t, 1, "--appendonly", "yes")[0], start(t), 0
+			address := divertRivals(t, server, server.Addr, func() string {
+				connections++
+				if connections < 6 {
+					return broken
+				}
+				return server.Addr
+			})
+			code, output := runDoctor(t, address)
+			if code != doctor.ExitWarnings || !strings.Contains(output, "warning: "+address+unchecked) || strings.Contains(output, "No problems") {
+				t.Errorf("exit code %d, want a warning:\n%s", code, output)
+			}
+		})
+	}
+}
+
 func TestDoctor_KeepsOtherFindingsOfBalancedAddress(t *testing.T) {
 	t.Parallel()
 	for policy, finding := range map[string]string{"allkeys-lru": " may evict keys", "noeviction": " writes no append-only file"} {
@@ -114,7 +141,9 @@ func TestDoctor_KeepsOtherFindingsOfBalancedAddress(t *testing.T) {
 func TestDoctor_AcceptsProxyForOneServer(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t, 1)[0]
-	expectNoFailure(t, redistest.RoundRobin(t, server))
+	if output := expectNoFailure(t, redistest.RoundRobin(t, server)); strings.Contains(output, unchecked) {
+		t.Errorf("want a complete check:\n%s", output)
+	}
 	if hasProbeLock(server) {
 		t.Error("doctor has left a lock behind")
 	}
@@ -138,12 +167,15 @@ func TestDoctor_BlamesNoBalancerForFault(t *testing.T) {
 			t.Parallel()
 			server := redistest.Start(t, 1)[0]
 			var occurred atomic.Bool
-			expectNoFailure(t, divertRivals(t, server, server.Addr, func() string {
+			output := expectNoFailure(t, divertRivals(t, server, server.Addr, func() string {
 				occurred.Store(true)
 				return fault(t, server)
 			}))
 			if !occurred.Load() {
 				t.Error("no rival has connected")
+			}
+			if !strings.Contains(output, unchecked) {
+				t.Errorf("want a warning that the check is incomplete:\n%s", output)
 			}
 		})
 	}

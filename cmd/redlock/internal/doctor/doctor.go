@@ -24,7 +24,8 @@ and check that the next restart would not copy a long lock that was already rele
 
 Exit codes:
   0   no problems; with --wait, all masters vote
-  1   warnings: locks work, but could be safer or faster
+  1   warnings: locks work, but could be safer or faster, or the check for a load
+      balancer could not be completed
   2   failures: locks are unavailable or mutual exclusion is at risk; with --wait,
       the timeout expired, or a long lock is on only a minority of the masters
   64  invalid command line or master URL`

@@ -37,7 +37,7 @@ quarantine expires.
 
 const footnote = `
 † The other columns have the restart guard. Without it, a holder must [reclaim](guarantees.md#restarts-without-the-restart-guard)
-its lock in time, or that can be granted twice.
+its lock in time, or a rival can get it too.
 `
 
 // write writes the table. Kinds of locks with the same row share it.

@@ -40,6 +40,9 @@ type scriptedServer struct {
 	conns        []net.Conn
 	downUntil    time.Time
 	stalledUntil time.Time
+	refusesUntil time.Time // it answers reclaims with an error
+	graceEnd     time.Time
+	jitter       time.Duration // delays the next reply about the grace period, and then doubles
 	reclaimedAt  time.Time
 	dials        int
 	commands     int
@@ -85,7 +88,10 @@ func (s *scriptedServer) answer(conn net.Conn, process int, command string) {
 	case !strings.HasPrefix(command, "eval"):
 		reply = "-ERR unknown command\r\n"
 	case strings.Contains(command, ":redlock:grace"):
-		reply = fmt.Sprintf("*4\r\n+%x\r\n:0\r\n:0\r\n:1\r\n", process+1)
+		reply = fmt.Sprintf("*4\r\n+%x\r\n:0\r\n:%d\r\n:1\r\n", process+1, max(0, time.Until(s.graceEnd).Milliseconds()))
+		stall, s.jitter = max(stall, s.jitter), 2*s.jitter
+	case strings.Contains(command, ":redlock:reclaimed") && time.Now().Before(s.refusesUntil):
+		reply = "-NOREPLICAS Not enough good replicas to write.\r\n"
 	case strings.Contains(command, ":redlock:reclaimed"):
 		s.reclaimedAt = time.Now()
 	case strings.Contains(command, ":redlock:clients"):
@@ -166,6 +172,49 @@ func TestHeartbeat_FindsNewServerWithinGracePeriod(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The stall makes the last login slow, which says nothing about the distance.
+func TestHeartbeat_FindsNewServerAfterStall(t *testing.T) {
+	runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, _ *redlock.Client, _ *redlock.Lease) {
+		s.update(func() { s.stalledUntil = time.Now().Add(3 * time.Second) })
+		time.Sleep(5 * time.Second)
+		for range 5 {
+			s.restart(dropsPackets, 0)
+			time.Sleep(node.GracePeriod * 8 / 10)
+			s.update(func() {
+				if time.Since(s.reclaimedAt) > node.GracePeriod {
+					t.Error("no reclaim in time")
+				}
+				s.stalledUntil = time.Now().Add(3 * time.Second)
+			})
+			time.Sleep(5*time.Second + 300*ms)
+		}
+	})
+}
+
+// The connection stays healthy, so only the heartbeat logs in again.
+func TestHeartbeat_RepeatsFailedReclaim(t *testing.T) {
+	runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, _ *redlock.Client, _ *redlock.Lease) {
+		s.update(func() { s.refusesUntil = time.Now().Add(time.Minute) })
+		s.restart(closesConnections, 0)
+		if dials, _ := s.traffic(time.Minute + node.GracePeriod); dials > 125 {
+			t.Errorf("a minute of errors: %d dials, want about 120", dials)
+		}
+		if dials, _ := s.traffic(time.Minute); dials != 0 || s.reclaimedAt.IsZero() {
+			t.Errorf("afterwards: %d dials, and a reclaim at %v", dials, s.reclaimedAt)
+		}
+	})
+}
+
+// Behind Sentinels, each heartbeat is a login, whose reply takes longer than the one before.
+func TestGracePeriod_IsNotProlongedByHeartbeats(t *testing.T) {
+	runScripted(t, redisnode.FailoverAddr, func(t *testing.T, s *scriptedServer, c *redlock.Client, _ *redlock.Lease) {
+		s.update(func() { s.graceEnd, s.jitter = time.Now().Add(3*time.Second), ms })
+		s.restart(keepsServing, 0)
+		time.Sleep(time.Second)
+		locktest.WantTry(t, c.Mutex("a"), nil)
+	})
 }
 
 // Without heartbeats, a call outlasts a stall of one node timeout unnoticed, and one of two timeouts with a log line.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/fencing"
 	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -213,16 +214,36 @@ func TestReclaim_IsRepeatedUntilAnswered(t *testing.T) {
 		l := locktest.Acquire(t, holder.Mutex("a"))
 		holder.Inject(locktest.Only(node.Reclaim, locktest.Disconnect))
 		locktest.RestartEmpty(cl.Nodes[0])
-		for range 2 { // only the first of these logins has anything to repeat
-			time.Sleep(heartbeat + ms)
-			holder.Inject(locktest.Disconnect)
-			time.Sleep(heartbeat)
-			holder.Inject(nil)
-		}
+		locktest.Acquire(t, holder.Mutex("later"))
+		failed := len(holder.Sent(node.Reclaim))
+		holder.Inject(nil)
+		time.Sleep(time.Second)
 		locktest.WantErr(t, l.Verify(t.Context()), nil)
-		if n := len(holder.Sent(node.Reclaim)); n != 2 {
-			t.Errorf("%d reclaims, want 2", n)
+		if n := len(holder.Sent(node.Reclaim)) - failed; n != 1 {
+			t.Errorf("%d more reclaims, want 1", n)
 		}
+	})
+}
+
+// slowGuard accepts every token after calling itself.
+type slowGuard func()
+
+func (g slowGuard) Check(context.Context, string, fencing.Token) error {
+	g()
+	return nil
+}
+
+// The client logs in to the new process after the old one's grant, but before that has become a lease.
+func TestReclaim_CoversAcquireInProgress(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		locktest.Acquire(t, holder.Mutex("other")) // for its heartbeats
+		l := locktest.Acquire(t, holder.Mutex("a", redlock.WithFence(slowGuard(func() {
+			locktest.RestartEmpty(cl.Nodes[0])
+			time.Sleep(3 * heartbeat)
+		}))))
+		locktest.WantTry(t, cl.Client().Mutex("a"), redlock.ErrHeld)
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
 	})
 }
 
@@ -329,6 +350,23 @@ func TestGracePeriod_FollowsEveryChangeOfProcess(t *testing.T) {
 			wantFirstLockAfter(t, cl, node.GracePeriod+lag, redlock.WithFailoverLag(lag))
 		})
 	}
+}
+
+// The process has been a replica meanwhile, and so has the key of another master.
+func TestGracePeriod_FollowsFailback(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+		c.Inject(locktest.Disconnect)
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), redlock.ErrNoQuorum)
+		time.Sleep(time.Minute)
+		cl.Nodes[0].Set("{lock}:redlock:grace", "abc 0 0")
+		c.Inject(nil)
+		began := time.Now()
+		if locktest.WantErr(t, locktest.TryUnrelated(t, c), nil); time.Since(began) != node.GracePeriod {
+			t.Errorf("the lock took %v, want %v", time.Since(began), node.GracePeriod)
+		}
+	})
 }
 
 func TestGracePeriod_StartsOverAfterClockStep(t *testing.T) {

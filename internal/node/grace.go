@@ -23,7 +23,7 @@ type Process struct {
 	RunID     string        // empty if the server does not tell, and so are the other fields
 	Started   time.Time     // on the node's clock, rounded down to the second
 	GraceLeft time.Duration // not positive if the grace period is over
-	Stored    bool          // the server has stored the grace period; otherwise each Identify reports a new one
+	GraceID   int64         // tells its grace periods apart; 0 if it cannot store one, so each Identify reports a new one
 }
 
 // Watchable is a [Node] that can report which server process its connection leads to.
@@ -42,6 +42,8 @@ type Watcher interface {
 	// Connected takes the reply to that operation. The node sends the resulting calls, for which [Call.Send] has already
 	// been called, ahead of all queued ones.
 	Connected(p *Process) (first []*Call)
+	// NeedsLogin reports whether a heartbeat must log in again, although the connection is healthy.
+	NeedsLogin() bool
 	// HoldsBack reports whether the node must fail op with [ErrGracePeriod] instead of sending it.
 	HoldsBack(op *Op) bool
 }

@@ -43,12 +43,13 @@ func (q *sendQueue) heartbeat() {
 	case q.pendingLogin != nil:
 	case own == nil:
 		q.speculate(redialInterval)
-	case q.failover:
+	case q.failover || q.watcher.NeedsLogin():
 		if time.Since(q.dialedAt) >= heartbeatInterval {
 			q.speculate(heartbeatInterval)
 		}
 	case own.awaitsPong.Load():
-		if time.Since(q.lastSend) >= max(redialInterval, time.Duration(q.lastLogin.Load())) { // which took several round trips
+		roundTrip := min(time.Duration(q.lastLogin.Load()), q.timeout/2) // at most; a stall may have delayed that login
+		if time.Since(q.lastSend) >= max(redialInterval, roundTrip) {
 			q.speculate(redialInterval)
 		}
 	case len(q.conn.inflight) == 0 && time.Since(q.lastSend) >= heartbeatInterval:

@@ -83,7 +83,7 @@ func (l *Link) Serve(ctx context.Context) error {
 
 // Put records the call and delivers it, subject to the injected fault.
 func (l *Link) Put(c *node.Call) {
-	if l.watcher != nil && l.logIn() && l.watcher.HoldsBack(c.Op) {
+	if l.watcher != nil && l.logIn(false) && l.watcher.HoldsBack(c.Op) {
 		c.Answer(node.NotSent(node.ErrGracePeriod))
 		return
 	}
@@ -104,18 +104,18 @@ func (l *Link) faultOf(op *node.Op) Fault {
 func (l *Link) Watch(w node.Watcher) { l.watcher = w }
 
 // Heartbeat implements [node.Watchable].
-func (l *Link) Heartbeat() { l.logIn() }
+func (l *Link) Heartbeat() { l.logIn(l.watcher.NeedsLogin()) }
 
-// logIn reports whether the master is reachable. If it was not, or has restarted, logIn first tells the watcher. That
-// takes no time.
-func (l *Link) logIn() bool {
+// logIn reports whether the master is reachable. If it was not, or has restarted, or if again is set, logIn first
+// tells the watcher. That takes no time.
+func (l *Link) logIn(again bool) bool {
 	l.loginMu.Lock()
 	defer l.loginMu.Unlock()
 	op, previous := l.watcher.LoginOp(), l.runID
 	if l.runID = l.RunID(); l.faultOf(op).Vote != nil {
 		l.runID = ""
 	}
-	if l.runID != "" && l.runID != previous {
+	if l.runID != "" && (again || l.runID != previous) {
 		for _, c := range l.watcher.Connected(l.Run(op).Server.Process) {
 			l.send(&node.Call{Op: c.Op, Node: c.Node, To: forwarder{c}})
 		}

@@ -49,6 +49,9 @@ func (l *link) Heartbeat() {
 		return
 	}
 	l.checkedAt = time.Now()
+	if !l.busy && l.watcher.NeedsLogin() {
+		l.runID = ""
+	}
 	if !l.busy && l.sendErr() == nil && l.runID != l.conn.RunID() {
 		l.startBatch()
 	}

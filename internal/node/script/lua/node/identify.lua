@@ -5,7 +5,7 @@
 --
 -- Uses     clock: clock
 -- KEYS     grace
--- Replies  {id, started, left, stored}  see node.Process; started is in s. id is '' if the server does not tell
+-- Replies  {id, started, left, since}  see node.Process; started is in s. id is '' if the server does not tell
 
 local lag = unpack(ARGV, 1, 1)
 
@@ -31,4 +31,4 @@ if not stored then
   redis.pcall('DEL', grace) -- a server that is out of memory lets a script continue after its first write
   stored = not redis.pcall('SET', grace, string.format('%s %.0f %.0f', id, since, length)).err
 end
-return {id, math.floor(now / 1000) - uptime, since + length - now, stored and 1 or 0}
+return {id, math.floor(now / 1000) - uptime, since + length - now, stored and tonumber(since) or 0}

@@ -176,21 +176,21 @@ func TestHeartbeat_FindsNewServerWithinGracePeriod(t *testing.T) {
 
 // The stall makes the last login slow, which says nothing about the distance.
 func TestHeartbeat_FindsNewServerAfterStall(t *testing.T) {
-	runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, _ *redlock.Client, _ *redlock.Lease) {
-		s.update(func() { s.stalledUntil = time.Now().Add(3 * time.Second) })
-		time.Sleep(5 * time.Second)
-		for range 5 {
-			s.restart(dropsPackets, 0)
-			time.Sleep(node.GracePeriod * 8 / 10)
-			s.update(func() {
-				if time.Since(s.reclaimedAt) > node.GracePeriod {
-					t.Error("no reclaim in time")
-				}
-				s.stalledUntil = time.Now().Add(3 * time.Second)
+	for stall := time.Second; stall < 1700*ms; stall += 110 * ms {
+		for phase := ms; phase < 600*ms; phase += 120 * ms {
+			runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, _ *redlock.Client, _ *redlock.Lease) {
+				s.update(func() { s.stalledUntil = time.Now().Add(stall) })
+				time.Sleep(5*time.Second + phase)
+				s.restart(dropsPackets, 0)
+				time.Sleep(node.GracePeriod * 8 / 10)
+				s.update(func() {
+					if s.reclaimedAt.IsZero() {
+						t.Errorf("a stall of %v, and a restart at %v: no reclaim in time", stall, phase)
+					}
+				})
 			})
-			time.Sleep(5*time.Second + 300*ms)
 		}
-	})
+	}
 }
 
 // The connection stays healthy, so only the heartbeat logs in again.

@@ -220,7 +220,8 @@ func TestBootstrap_IncludesLongUnusedMaster(t *testing.T) {
 		cl := &locktest.Cluster{T: t}
 		for i := range 3 {
 			n := memnode.New(fmt.Sprint("n", i), locktest.NodeTimeout)
-			if n.Delay(2 * ms); i > 0 {
+			n.Delay(2 * ms)
+			if i > 0 {
 				n.Set("cache", "data")
 			}
 			cl.Nodes = append(cl.Nodes, n)

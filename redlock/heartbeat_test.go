@@ -51,7 +51,8 @@ type scriptedServer struct {
 func (s *scriptedServer) dial(context.Context, string, string) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dials++; time.Now().Before(s.downUntil) {
+	s.dials++
+	if time.Now().Before(s.downUntil) {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	}
 	client, server := net.Pipe()
@@ -79,7 +80,8 @@ func (s *scriptedServer) answer(conn net.Conn, process int, command string) {
 	s.mu.Lock()
 	stall, isDead := time.Until(s.stalledUntil), process != s.process && s.death != keepsServing
 	reply := ":1\r\n"
-	switch s.commands++; {
+	s.commands++
+	switch {
 	case isDead && s.death == resetsOnWrite:
 		_ = conn.Close()
 	case isDead:
@@ -98,7 +100,8 @@ func (s *scriptedServer) answer(conn net.Conn, process int, command string) {
 		reply = "*2\r\n:0\r\n+\r\n"
 	}
 	s.mu.Unlock()
-	if time.Sleep(stall); !isDead {
+	time.Sleep(stall)
+	if !isDead {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second)) // go-redis may leave a failed login open
 		_, _ = io.WriteString(conn, reply)
 	}
@@ -232,7 +235,8 @@ func TestHeartbeat_CostsNoCallInStall(t *testing.T) {
 					s.update(func() { s.stalledUntil = time.Now().Add(before + after) })
 					time.Sleep(before)
 					ran, err := redlock.TryDo(t.Context(), c.Mutex("a"), locktest.Noop)
-					if locktest.Settle(); !ran || err != nil || after < timeout && log.String() != "" {
+					locktest.Settle()
+					if !ran || err != nil || after < timeout && log.String() != "" {
 						t.Errorf("%s, a stall from %v before to %v after the call: %v\n%s", addr, before, after, err, log.String())
 					}
 				}, log.Option())

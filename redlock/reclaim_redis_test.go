@@ -99,7 +99,8 @@ func TestGracePeriod_IsNotRepeatedOnReplica(t *testing.T) {
 	c := locktest.Open(t, servers[1:])
 	for range 3 {
 		_, err := c.Mutex("a").TryAcquire(t.Context())
-		if locktest.WantErr(t, err, redlock.ErrNoQuorum); !strings.Contains(err.Error(), "READONLY") {
+		locktest.WantErr(t, err, redlock.ErrNoQuorum)
+		if !strings.Contains(err.Error(), "READONLY") {
 			t.Errorf("the error does not name the cause: %v", err)
 		}
 		if _, _ = c.Health(t.Context()); redlock.GraceLeft(c) > 0 {

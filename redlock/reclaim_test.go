@@ -54,8 +54,8 @@ func holdings() map[string]holding {
 	return map[string]holding{
 		"mutex":          holdAll(mutex, mutex),
 		"group":          holdAll(func(c *redlock.Client, _ ...redlock.Option) redlock.Locker { return c.Mutex("b") }, kinds["group"]),
-		"permits":        holdAll(permit, permit, permit, permit),
-		"readers":        holdAll(writer, reader, reader, reader),
+		"permits":        holdAll(permit, slices.Repeat([]locktest.Factory{permit}, 3)...),
+		"readers":        holdAll(writer, slices.Repeat([]locktest.Factory{reader}, 3)...),
 		"writer":         holdAll(reader, writer),
 		"one counter":    holdAll(writer, mutex, permit, reader), // of one name
 		"resumed mutex":  holdResumed(mutex),
@@ -363,7 +363,8 @@ func TestGracePeriod_FollowsFailback(t *testing.T) {
 		cl.Nodes[0].Set("{lock}:redlock:grace", "abc 0 0")
 		c.Inject(nil)
 		began := time.Now()
-		if locktest.WantErr(t, locktest.TryUnrelated(t, c), nil); time.Since(began) != node.GracePeriod {
+		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
+		if time.Since(began) != node.GracePeriod {
 			t.Errorf("the lock took %v, want %v", time.Since(began), node.GracePeriod)
 		}
 	})

@@ -61,7 +61,7 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 		op.Kind = node.Acquire
 	case s.rng.IntN(10) == 0:
 		op.Kind = node.Inspect
-	case s.rng.IntN(10) == 0:
+	case s.rng.IntN(9) == 0:
 		op.Kind, op.Guard, op.Started = node.Reclaim, nil, s.token+pick[int64](s.rng, 0, 3_000_000)
 	}
 	op.Keys = s.lockKeys(op.Primitive)

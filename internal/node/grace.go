@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"strings"
 	"time"
 )
 
@@ -13,10 +12,8 @@ const GracePeriod = time.Second
 // ErrGracePeriod means that an acquire was not sent because of the [GracePeriod]. It indicates no failure of the node.
 var ErrGracePeriod = errors.New("the server has just started or been replaced, so it waits for holders to reclaim their locks")
 
-// GraceKey returns the key of the grace period. It is in the hash slot of the record, and equally specific to the prefix.
-func (g *RestartGuard) GraceKey() string {
-	return strings.Replace(g.Record, "}"+namespace+"node", "}"+namespace+"grace", 1)
-}
+// GraceKey returns the key of the grace period.
+func (g *RestartGuard) GraceKey() string { return g.siblingKey("grace") }
 
 // Process is the reply to an [Identify].
 type Process struct {

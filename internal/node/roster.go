@@ -1,9 +1,6 @@
 package node
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // MaxCardLen is the maximum length of [Card.Text]. Nodes do not report longer cards.
 const MaxCardLen = 4096
@@ -14,7 +11,5 @@ type Card struct {
 	Time time.Time // when the description was accurate, on the node's clock
 }
 
-// RosterKey returns the key of the cards. It is in the hash slot of the record, and equally specific to the prefix.
-func (g *RestartGuard) RosterKey() string {
-	return strings.Replace(g.Record, "}"+namespace+"node", "}"+namespace+"clients", 1)
-}
+// RosterKey returns the key of the cards.
+func (g *RestartGuard) RosterKey() string { return g.siblingKey("clients") }

@@ -336,3 +336,18 @@ func TestMiddleware_SeesFlushThroughUnwrap(t *testing.T) {
 		})
 	}
 }
+
+func TestMiddleware_KeepsInterfacesBesideUnwrap(t *testing.T) {
+	type pushingWriter struct {
+		unwrappingWriter
+		http.Pusher
+	}
+	locked := loseAfter(t, func(w http.ResponseWriter) {
+		if _, ok := w.(http.Pusher); !ok {
+			t.Errorf("the handler's %T is no http.Pusher", w)
+		}
+	})
+	wantResponse(t, post(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		locked.ServeHTTP(pushingWriter{unwrappingWriter: unwrappingWriter{w}}, r)
+	})), 503, unavailableText)
+}

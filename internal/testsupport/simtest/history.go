@@ -172,7 +172,7 @@ func (h *History) trackRestarts(l *link, op *node.Op, v node.Vote) {
 		if op.Resolution.Expected != "" {
 			h.markUnprotected(l, op.Resolution.Expected, v.Restart)
 		}
-	case op.Kind == node.Identify:
+	case op.Kind == node.Identify && v.Server != nil:
 		h.checkGracePeriod(l.node, v.Server.Process.GraceLeft)
 	case op.Kind == node.CopyLong:
 		h.recordCopies(l.node, op.Page)

@@ -271,7 +271,7 @@ func TestPartition_WaiterRegainsPosition(t *testing.T) {
 				time.Sleep(100 * ms)
 			}
 			first.Inject(locktest.Disconnect)
-			time.Sleep(2 * time.Second)
+			time.Sleep(node.TicketTTL + time.Second) // or the masters would still have the old ticket
 			attempts := len(first.Sent(node.Acquire))
 			first.Inject(nil)
 			for len(first.Sent(node.Acquire)) == attempts {

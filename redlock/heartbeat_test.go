@@ -41,6 +41,7 @@ type scriptedServer struct {
 	downUntil    time.Time
 	stalledUntil time.Time
 	refusesUntil time.Time // it answers reclaims with an error
+	isReplica    bool      // it answers them with READONLY, after which the client drops the connection
 	graceEnd     time.Time
 	jitter       time.Duration // delays the next reply about the grace period, and then doubles
 	reclaimedAt  time.Time
@@ -92,6 +93,8 @@ func (s *scriptedServer) answer(conn net.Conn, process int, command string) {
 	case strings.Contains(command, ":redlock:grace"):
 		reply = fmt.Sprintf("*4\r\n+%x\r\n:0\r\n:%d\r\n:1\r\n", process+1, max(0, time.Until(s.graceEnd).Milliseconds()))
 		stall, s.jitter = max(stall, s.jitter), 2*s.jitter
+	case strings.Contains(command, ":redlock:reclaimed") && s.isReplica:
+		reply = "-READONLY You can't write against a read only replica.\r\n"
 	case strings.Contains(command, ":redlock:reclaimed") && time.Now().Before(s.refusesUntil):
 		reply = "-NOREPLICAS Not enough good replicas to write.\r\n"
 	case strings.Contains(command, ":redlock:reclaimed"):
@@ -208,6 +211,33 @@ func TestHeartbeat_RepeatsFailedReclaim(t *testing.T) {
 			t.Errorf("afterwards: %d dials, and a reclaim at %v", dials, s.reclaimedAt)
 		}
 	})
+}
+
+// A replica accepts every login, so no failed one paces the next.
+func TestHeartbeat_PacesLoginsToReplica(t *testing.T) {
+	runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, _ *redlock.Client, _ *redlock.Lease) {
+		s.update(func() { s.isReplica = true })
+		s.restart(closesConnections, 0)
+		if dials, _ := s.traffic(time.Minute); dials < 120 || dials > 305 {
+			t.Errorf("a minute on a replica: %d dials, want about 300", dials)
+		}
+	})
+}
+
+// The address leads to a new server, and the former one still answers pings. Only a connection in use may stay with it.
+func TestHeartbeat_LetsIdleConnectionExpire(t *testing.T) {
+	for idle, follows := range map[time.Duration]bool{25 * time.Second: false, 35 * time.Second: true} {
+		runScripted(t, plainAddr, func(t *testing.T, s *scriptedServer, c *redlock.Client, _ *redlock.Lease) {
+			s.restart(keepsServing, 0)
+			time.Sleep(idle)
+			locktest.WantTry(t, c.Mutex("a"), nil)
+			s.update(func() {
+				if followed := !s.reclaimedAt.IsZero(); followed != follows {
+					t.Errorf("after %v without a call, the client follows the address: %v", idle, followed)
+				}
+			})
+		})
+	}
 }
 
 // Behind Sentinels, each heartbeat is a login, whose reply takes longer than the one before.

@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/script"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
@@ -74,18 +77,88 @@ func TestReclaim_FullServer(t *testing.T) {
 	awaitReclaim(t, log, 2, 0)
 }
 
-// The holder cannot restore its lock, and a rival may be the first to write.
+// The holder cannot restore its locks, and a rival may be the first to write.
 func TestReclaim_ServerRefusesWrites(t *testing.T) {
 	t.Parallel()
-	servers, log := redistest.Start(t, 1, "--min-replicas-to-write", "1"), new(locktest.Log)
-	s, holder := servers[0], locktest.Open(t, servers, log.Option(), redlock.WithTTL(time.Hour))
-	_, _ = holder.Health(t.Context())
-	s.DB.ConfigSet(t.Context(), "min-replicas-to-write", "0")
-	l := locktest.Acquire(t, holder.Mutex("a"))
+	s, holder, log := startWithoutReplica(t)
+	var leases []*redlock.Lease
+	for _, lock := range oneOfEach(holder, "a") {
+		leases = append(leases, locktest.Acquire(t, lock))
+	}
 	s.Kill()
 	s.Restart()
-	awaitReclaim(t, log, 0, 1)
-	locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+	awaitReclaim(t, log, 0, len(leases))
+	for _, l := range leases {
+		locktest.WantEnded(t, l, redlock.ErrLeaseLost)
+	}
+}
+
+// The file has some holds, and others that have expired in it because it lacks their last extension.
+func TestReclaim_ServerRefusesWritesAndHasFile(t *testing.T) {
+	t.Parallel()
+	s, holder, _ := startWithoutReplica(t, "--dir", t.TempDir())
+	expired := []*redlock.Lease{locktest.Acquire(t, holder.Semaphore("a", 2)), locktest.Acquire(t, holder.RWMutex("a").Reader())}
+	for _, key := range append(s.Keys("*:expiries"), s.Keys("*:readers")...) {
+		s.DB.ZAdd(t.Context(), key, redis.Z{Score: 1, Member: s.DB.ZRange(t.Context(), key, 0, 0).Val()[0]})
+	}
+	var kept []*redlock.Lease
+	for _, lock := range oneOfEach(holder, "b") {
+		kept = append(kept, locktest.Acquire(t, lock))
+	}
+	s.DB.Save(t.Context())
+	s.Reboot()
+	for _, l := range expired {
+		redistest.Eventually(t, "the lease has ended", func() bool { return l.Validity() == 0 })
+	}
+	s.DB.ConfigSet(t.Context(), "min-replicas-to-write", "0")
+	for _, l := range kept {
+		locktest.WantErr(t, l.Verify(t.Context()), nil)
+	}
+}
+
+// startWithoutReplica returns a server that will refuse writes once it has restarted, and a client with its log.
+func startWithoutReplica(t *testing.T, args ...string) (*redistest.Server, *redlock.Client, *locktest.Log) {
+	t.Helper()
+	servers, log := redistest.Start(t, 1, append(args, "--min-replicas-to-write", "1")...), new(locktest.Log)
+	c := locktest.Open(t, servers, log.Option(), redlock.WithTTL(time.Hour))
+	_, _ = c.Health(t.Context())
+	servers[0].DB.ConfigSet(t.Context(), "min-replicas-to-write", "0")
+	return servers[0], c, log
+}
+
+// oneOfEach returns a lock of each primitive. None conflicts with another.
+func oneOfEach(c *redlock.Client, prefix string) []redlock.Locker {
+	return []redlock.Locker{
+		c.Mutex(prefix + "1"), c.Group([]string{prefix + "2", prefix + "3"}), c.Semaphore(prefix+"4", 2),
+		c.RWMutex(prefix + "5").Reader(), c.RWMutex(prefix + "6").Writer(),
+	}
+}
+
+// The server's clock stands still, so it stays young. A start script may flush it, but a test has set a key before.
+func TestGracePeriod_IsNotRepeatedAfterFlush(t *testing.T) {
+	t.Parallel()
+	s, _ := redistest.StartStill(t, time.Now())
+	for _, want := range []time.Duration{node.GracePeriod, 0, 0} {
+		s.DB.FlushAll(t.Context())
+		c := locktest.Open(t, []*redistest.Server{s})
+		_, _ = c.Health(t.Context())
+		if got := s.DB.Get(t.Context(), "{lock}:redlock:grace").Val(); !strings.HasSuffix(got, fmt.Sprint(" ", want.Milliseconds())) {
+			t.Errorf("the grace period is %q, want a length of %v", got, want)
+		}
+		_ = c.Close()
+	}
+}
+
+// Garnet prints the uptime first.
+func TestGracePeriod_ReadsInfoInAnyOrder(t *testing.T) {
+	t.Parallel()
+	op := &node.Op{Kind: node.Identify, Guard: node.NewRestartGuard("lock", 0, 0), Known: new(node.Process)}
+	text := strings.Replace(script.Of(op).Text, "redis.pcall('INFO', 'server')", "'uptime_in_seconds:3 run_id:abc'", 1)
+	reply, err := redistest.Start(t, 1)[0].DB.Eval(t.Context(), text, []string{op.Guard.GraceKey()}, 0, "").Result()
+	locktest.WantErr(t, err, nil)
+	if p := script.Decode(op, reply).Server.Process; p.RunID != "abc" || p.GraceLeft != node.GracePeriod {
+		t.Errorf("got %+v", p)
+	}
 }
 
 // A replica stores no grace period, so each login reports a new one. Every error makes the client log in again.

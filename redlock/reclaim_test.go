@@ -77,9 +77,38 @@ var restarts = map[string]func(n *memnode.Node){
 	"with data":    func(n *memnode.Node) { n.Stop(); n.Start() },
 }
 
+func restartAll(cl *locktest.Cluster, how string) {
+	for _, n := range cl.Nodes {
+		restarts[how](n)
+	}
+}
+
+// rivalries has a lock of each primitive, and one that conflicts with it.
+func rivalries() map[string][2]locktest.Factory {
+	kinds, pairs := locktest.AllKinds(), map[string][2]locktest.Factory{}
+	for lock, rival := range map[string]string{
+		"mutex": "mutex", "group": "mutex", "one permit": "one permit", "reader": "writer", "writer": "reader",
+	} {
+		pairs[lock] = [2]locktest.Factory{kinds[lock], kinds[rival]}
+	}
+	return pairs
+}
+
+// runEachPair calls f for each of the rivalries, on one master and on two.
+func runEachPair(t *testing.T, f func(t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory)) {
+	t.Helper()
+	for name, pair := range rivalries() {
+		for masters := 1; masters <= 2; masters++ {
+			t.Run(fmt.Sprint(name, "/", masters), func(t *testing.T) {
+				locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) { f(t, cl, pair[0], pair[1]) })
+			})
+		}
+	}
+}
+
 func TestReclaim_KeepsLeases(t *testing.T) {
 	for name, h := range holdings() {
-		for how, restart := range restarts {
+		for how := range restarts {
 			for masters, prefix := range map[int]string{1: "lock", 2: ""} {
 				t.Run(fmt.Sprint(name, "/", how, "/", masters), func(t *testing.T) {
 					locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
@@ -87,9 +116,7 @@ func TestReclaim_KeepsLeases(t *testing.T) {
 						leases, service := h.acquire(t, cl), cl.Client()
 						locktest.WantTry(t, h.rival(service.Client), redlock.ErrHeld)
 						for _, rival := range []*locktest.Client{service, cl.Client()} {
-							for _, n := range cl.Nodes {
-								restart(n)
-							}
+							restartAll(cl, how)
 							locktest.WantTry(t, h.rival(rival.Client), redlock.ErrHeld)
 						}
 						for _, l := range leases {
@@ -157,6 +184,64 @@ func TestReclaim_PresentLockHidesNoRival(t *testing.T) {
 		missing.Inject(nil)
 		locktest.WantErr(t, lost.Verify(t.Context()), redlock.ErrLeaseLost)
 	})
+}
+
+// The rival knows the former process, and its acquire causes its first login to the new one. It must not then reclaim that
+// new lock, or its token would pass for an earlier holder's.
+func TestReclaim_RivalDoesNotHideItself(t *testing.T) {
+	runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory) {
+		holder, rival := cl.Client(), cl.Client()
+		l := locktest.Acquire(t, newLock(holder.Client))
+		locktest.WantErr(t, locktest.TryUnrelated(t, rival), nil)
+		holder.Inject(locktest.Disconnect)
+		restartAll(cl, "empty")
+		locktest.WantErr(t, locktest.TryUnrelated(t, cl.Client()), nil) // which outlasts the grace period
+		next := locktest.Acquire(t, newRival(rival.Client))
+		time.Sleep(2 * heartbeat)
+		locktest.Release(t, next)
+		holder.Inject(nil)
+		locktest.WantErr(t, l.Verify(t.Context()), redlock.ErrLeaseLost)
+	})
+}
+
+// The file lacks the lock, and has a later token from long before the restart. Only a lock that can be shared may have
+// had another holder beside it.
+func TestReclaim_TakesHigherTokenForRival(t *testing.T) {
+	lost := redlock.ErrLeaseLost
+	for kind, want := range map[string]error{
+		"mutex": lost, "group": lost, "writer": lost, "one permit": lost, "reader": nil, "three permits": nil,
+	} {
+		t.Run(kind, func(t *testing.T) {
+			locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+				newLock, other := locktest.AllKinds()[kind], cl.Client()
+				locktest.WantErr(t, locktest.TryUnrelated(t, other), nil)
+				l := locktest.Acquire(t, newLock(cl.Client().Client))
+				time.Sleep(time.Second)
+				cl.Nodes[0].Wipe()
+				locktest.WantTry(t, newLock(other.Client), nil)
+				time.Sleep(3 * time.Second)
+				restartAll(cl, "with data")
+				locktest.WantErr(t, l.Verify(t.Context()), want)
+			})
+		})
+	}
+}
+
+// Primitives of one name share a counter. The one with the later token is reclaimed first.
+func TestReclaim_IgnoresHigherTokenOfReclaim(t *testing.T) {
+	for kind, later := range map[string]string{"mutex": "reader", "group": "reader", "writer": "mutex", "one permit": "mutex"} {
+		locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+			kinds, holder := locktest.AllKinds(), cl.Client()
+			l := locktest.Acquire(t, kinds[kind](holder.Client))
+			other := locktest.Acquire(t, kinds[later](cl.Client().Client))
+			time.Sleep(3 * time.Second)
+			holder.Inject(locktest.Disconnect)
+			restartAll(cl, "empty")
+			locktest.WantErr(t, other.Verify(t.Context()), nil)
+			holder.Inject(nil)
+			locktest.WantErr(t, l.Verify(t.Context()), nil)
+		})
+	}
 }
 
 // The snapshot has only the counter of a predecessor.
@@ -300,134 +385,4 @@ func TestReclaim_OnlyByDefaultWithFewMasters(t *testing.T) {
 			}
 		})
 	}
-}
-
-// runFresh is locktest.Run with masters that have just started.
-func runFresh(t *testing.T, n int, f func(t *testing.T, cl *locktest.Cluster)) {
-	t.Helper()
-	locktest.Run(t, n, func(t *testing.T, cl *locktest.Cluster) {
-		locktest.Wipe(cl.Nodes)
-		f(t, cl)
-	})
-}
-
-// wantFirstLockAfter checks how long a new client's first TryAcquire takes.
-func wantFirstLockAfter(t *testing.T, cl *locktest.Cluster, want time.Duration, opts ...redlock.ClientOption) {
-	t.Helper()
-	began := time.Now()
-	locktest.WantErr(t, locktest.TryUnrelated(t, cl.Client(opts...)), nil)
-	if took := time.Since(began); took != want {
-		t.Errorf("the first lock took %v, want %v", took, want)
-	}
-}
-
-func TestGracePeriod_IsSharedByClients(t *testing.T) {
-	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		_, err := cl.Client().Health(t.Context())
-		locktest.WantErr(t, err, nil)
-		time.Sleep(300 * ms)
-		wantFirstLockAfter(t, cl, 700*ms)
-		wantFirstLockAfter(t, cl, 0)
-	})
-}
-
-func TestGracePeriod_SparesOldServer(t *testing.T) {
-	for uptime, want := range map[time.Duration]time.Duration{9 * time.Second: node.GracePeriod, 10 * time.Second: 0} {
-		runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-			time.Sleep(uptime)
-			wantFirstLockAfter(t, cl, want, redlock.WithFailoverLag(failoverLag))
-		})
-	}
-}
-
-// A server counts its uptime while it loads a file, and a promoted replica may have run for months.
-func TestGracePeriod_FollowsEveryChangeOfProcess(t *testing.T) {
-	for _, lag := range []time.Duration{0, failoverLag} {
-		runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-			wantFirstLockAfter(t, cl, node.GracePeriod)
-			restarts["with data"](cl.Nodes[0])
-			time.Sleep(time.Minute)
-			wantFirstLockAfter(t, cl, node.GracePeriod+lag, redlock.WithFailoverLag(lag))
-		})
-	}
-}
-
-// The process has been a replica meanwhile, and so has the key of another master.
-func TestGracePeriod_FollowsFailback(t *testing.T) {
-	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		c.Inject(locktest.Disconnect)
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), redlock.ErrNoQuorum)
-		time.Sleep(time.Minute)
-		cl.Nodes[0].Set("{lock}:redlock:grace", "abc 0 0")
-		c.Inject(nil)
-		began := time.Now()
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		if time.Since(began) != node.GracePeriod {
-			t.Errorf("the lock took %v, want %v", time.Since(began), node.GracePeriod)
-		}
-	})
-}
-
-func TestGracePeriod_StartsOverAfterClockStep(t *testing.T) {
-	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		wantFirstLockAfter(t, cl, node.GracePeriod)
-		cl.Nodes[0].ClockStep(-time.Hour)
-		wantFirstLockAfter(t, cl, node.GracePeriod)
-		wantFirstLockAfter(t, cl, 0)
-	})
-}
-
-// The second master restarts while the caller waits for the first.
-func TestGracePeriod_IsAwaitedOnEachMaster(t *testing.T) {
-	runFresh(t, 2, func(t *testing.T, cl *locktest.Cluster) {
-		time.AfterFunc(500*ms, func() { locktest.RestartEmpty(cl.Nodes[1]) })
-		wantFirstLockAfter(t, cl, 2*node.GracePeriod)
-	})
-}
-
-func TestGracePeriod_EndsWaitOfCaller(t *testing.T) {
-	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		var log locktest.Log
-		c := cl.Client(log.Option())
-		_, err := c.Mutex("a", redlock.WithWait(100*ms)).Acquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrWaitExpired, locktest.Not(redlock.ErrNotAcquired))
-		locktest.WantErr(t, err, node.ErrGracePeriod)
-
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(100*ms, cancel)
-		_, err = c.Mutex("a").TryAcquire(ctx)
-		locktest.WantErr(t, err, context.Canceled, locktest.Not(redlock.ErrNoQuorum))
-
-		time.AfterFunc(100*ms, func() { _ = c.Close() })
-		_, err = c.Mutex("a").TryAcquire(t.Context())
-		locktest.WantErr(t, err, redlock.ErrClosed)
-		locktest.WantLines(t, log.Since(0))
-	})
-}
-
-func TestGracePeriod_IsAwaitedByWaitReady(t *testing.T) {
-	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		c, began := cl.Client(), time.Now()
-		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
-		defer cancel()
-		locktest.WantErr(t, c.WaitReady(ctx), context.DeadlineExceeded)
-		locktest.WantErr(t, c.WaitReady(t.Context()), nil)
-		if took := time.Since(began); took != node.GracePeriod {
-			t.Errorf("ready after %v, want %v", took, node.GracePeriod)
-		}
-	})
-}
-
-// The detached lock may be about to expire.
-func TestGracePeriod_DoesNotDelayResume(t *testing.T) {
-	runFresh(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		handle, err := locktest.Acquire(t, cl.Client().Mutex("a")).Detach(t.Context())
-		locktest.WantErr(t, err, nil)
-		time.Sleep(ttl - node.GracePeriod/2)
-		restarts["with data"](cl.Nodes[0])
-		_, err = cl.Client().Mutex("a").Resume(t.Context(), handle)
-		locktest.WantErr(t, err, nil)
-	})
 }

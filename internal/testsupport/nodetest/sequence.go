@@ -62,7 +62,8 @@ func (s *sequence) nextOp(now time.Time) *node.Op {
 	case s.rng.IntN(10) == 0:
 		op.Kind = node.Inspect
 	case s.rng.IntN(9) == 0:
-		op.Kind, op.Guard, op.Started = node.Reclaim, nil, s.token+pick[int64](s.rng, 0, 3_000_000)
+		op.Kind, op.Guard, op.TTL = node.Reclaim, nil, pick(s.rng, op.TTL, op.TTL, 0)
+		op.Known = &node.Process{Started: time.UnixMicro(s.token + pick[int64](s.rng, 0, 3_000_000))}
 	}
 	op.Keys = s.lockKeys(op.Primitive)
 	if op.Primitive == node.Semaphore {

@@ -42,6 +42,10 @@ func Generate(kind string, seed uint64) *Plan {
 		g.planReclaims(p)
 		return p
 	}
+	if mix(seed, 3)%10 == 0 { // likewise
+		g.planLateHolders(p)
+		return p
+	}
 	if g.oneIn(40) {
 		g.planBurst(p)
 		return p

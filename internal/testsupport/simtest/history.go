@@ -71,6 +71,9 @@ type acquisition struct {
 	handover *handover // set once it is detached
 	resumes  *handover // set if the call is Resume
 
+	rival    *acquisition // has got the lock while this holder was late; see isLate
+	answered bool         // a master has answered its release
+
 	forced      bool // violates assumption 6
 	unprotected bool // a wiped master may grant the lock again; see markUnprotected
 	erased      bool // unprotected, and not even delayed by a quarantine
@@ -222,6 +225,7 @@ func (h *History) recordGrant(a *acquisition, l *redlock.Lease) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a.lease, a.token, a.granted = l, l.Token(), h.now()
+	h.recordRival(a)
 	h.checkExclusion(a)
 	h.checkToken(a)
 	h.checkMajority(a)
@@ -268,13 +272,14 @@ func (h *History) recordEnd(a *acquisition) {
 	}
 }
 
-// recordRelease derives from the result of a release when the lock becomes free.
+// recordRelease checks the result of a release, and derives from it when the lock becomes free.
 func (h *History) recordRelease(a *acquisition, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if a.free != 0 { // already lost
 		return
 	}
+	h.checkTold(a, err)
 	a.free = h.now()
 	switch {
 	case err == nil:

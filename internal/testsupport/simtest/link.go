@@ -71,7 +71,9 @@ func (l *link) sendErr() error {
 func (l *link) setBroken(broken bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.broken = broken
+	if l.broken = broken; broken {
+		l.runID = ""
+	}
 }
 
 // startBatch schedules the next batch. The caller holds mu.

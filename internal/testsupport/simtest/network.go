@@ -57,10 +57,14 @@ func newNetwork(p *Plan, history *History) *network {
 	return n
 }
 
-// deliverVote completes a call and records whether a release missed its master.
+// deliverVote completes a call and records whether a release was answered.
 func (n *network) deliverVote(c *node.Call, v node.Vote) {
-	if c.Op.Kind == node.Release && v.Verdict == node.Unknown {
+	switch {
+	case c.Op.Kind != node.Release:
+	case v.Verdict == node.Unknown:
 		n.history.missedRelease.Store(c.Op.Holder, true)
+	case v.Verdict == node.Refused || n.plan.Nodes == 1: // one of two masters may never have lost the lock
+		n.history.recordAnswer(c.Op.Holder)
 	}
 	c.Answer(v)
 }

@@ -27,16 +27,24 @@ func (g *generator) planReclaims(p *Plan) {
 	at := node.GracePeriod
 	for range 1 + g.IntN(4) {
 		at += g.upTo(2 * time.Second)
-		f := Fault{At: at, For: 100*ms + g.upTo(500*ms), Kind: Wipe, Partial: g.oneIn(3)}
-		if g.oneIn(5) {
-			f.Kind = Stop
-		}
-		for _, f.Node = range g.Perm(p.Nodes)[:1+g.IntN(p.Nodes)] {
-			p.Faults = append(p.Faults, f)
-		}
-		at += f.For
+		at += g.addRestart(p, at).For
 	}
 }
+
+// addRestart restarts some of the masters together, mostly without their locks.
+func (g *generator) addRestart(p *Plan, at time.Duration) Fault {
+	f := Fault{At: at, For: 100*ms + g.upTo(500*ms), Kind: Wipe, Partial: g.oneIn(3)}
+	if g.oneIn(5) {
+		f.Kind = Stop
+	}
+	for _, f.Node = range g.Perm(p.Nodes)[:1+g.IntN(p.Nodes)] {
+		p.Faults = append(p.Faults, f)
+	}
+	return f
+}
+
+// Reconnect implements [node.Reconnector]. A link logs in again after any failed batch.
+func (l *link) Reconnect() {}
 
 // Watch implements [node.Watchable].
 func (l *link) Watch(w node.Watcher) { l.watcher = w }
@@ -49,15 +57,16 @@ func (l *link) Heartbeat() {
 		return
 	}
 	l.checkedAt = time.Now()
-	if !l.busy && l.watcher.NeedsLogin() {
+	if !l.busy && (l.watcher.NeedsLogin() || l.runID != l.conn.RunID()) {
 		l.runID = ""
 	}
-	if !l.busy && l.sendErr() == nil && l.runID != l.conn.RunID() {
+	if !l.busy && l.sendErr() == nil && l.runID == "" {
 		l.startBatch()
 	}
 }
 
 // takeCalls returns the calls of the batch: a login if the watcher needs one, or else its calls and the queued ones.
+// Half of the connections to a former process are not closed, so that only a failed call reveals the restart.
 func (b *batch) takeCalls() (calls []sentCall) {
 	if b.watcher == nil {
 		return b.takeQueued()
@@ -66,7 +75,7 @@ func (b *batch) takeCalls() (calls []sentCall) {
 	first, runID := b.first, b.runID
 	b.first = nil
 	b.mu.Unlock()
-	if len(first) == 0 && (runID == "" || runID != b.conn.RunID()) {
+	if len(first) == 0 && (runID == "" || runID != b.conn.RunID() && b.pick(13, 2) == 0) {
 		op := b.watcher.LoginOp()
 		return []sentCall{{&node.Call{Op: op, To: b.link}, op}}
 	}
@@ -79,6 +88,7 @@ func (b *batch) takeCalls() (calls []sentCall) {
 		if b.watcher.HoldsBack(c.op) {
 			held = append(held, queuedCall{Call: c.call})
 		} else {
+			c.call.AllowRetry()
 			calls = append(calls, c)
 		}
 	}

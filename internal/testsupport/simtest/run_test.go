@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -265,5 +266,23 @@ func TestRun_SkipsCopiesOfResumedLocks(t *testing.T) {
 		if reached < 2 {
 			t.Errorf("%s: %d schedules skip a copy", kind, reached)
 		}
+	}
+}
+
+// Few of the default seeds cut a holder off across a restart, and few of those give it a rival or a late release.
+func TestRun_TellsLateHoldersTheTruth(t *testing.T) {
+	isCut := func(f simtest.Fault) bool { return f.Kind == simtest.Cut }
+	for _, kind := range simtest.Kinds {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			for seed, played := *first, 0; played < 4*scheduleCount(); seed++ {
+				if p := simtest.Generate(kind, seed); p.Reclaim && slices.ContainsFunc(p.Faults, isCut) {
+					played++
+					if violations := simtest.Run(t, p).Violations(); len(violations) > 0 {
+						t.Errorf("seed %d: %s", seed, violations[0])
+					}
+				}
+			}
+		})
 	}
 }

@@ -77,7 +77,7 @@ func (p *printer) formatOp(op *node.Op) string {
 	if op.Card != nil {
 		text += " with its card"
 	}
-	if op.Kind == node.Extend || op.Kind == node.Repair {
+	if op.Kind == node.Extend || op.Kind == node.Repair || op.Kind == node.Reclaim {
 		text += fmt.Sprint(" by ", op.TTL)
 	}
 	if t := op.Ticket; t != nil {

@@ -98,7 +98,7 @@ func TestReclaim_ServerRefusesWritesAndHasFile(t *testing.T) {
 	t.Parallel()
 	s, holder, _ := startWithoutReplica(t, "--dir", t.TempDir())
 	expired := []*redlock.Lease{locktest.Acquire(t, holder.Semaphore("a", 2)), locktest.Acquire(t, holder.RWMutex("a").Reader())}
-	for _, key := range append(s.Keys("*:expiries"), s.Keys("*:readers")...) {
+	for _, key := range append(s.Keys("*:semaphore:until"), s.Keys("*:readers")...) {
 		s.DB.ZAdd(t.Context(), key, redis.Z{Score: 1, Member: s.DB.ZRange(t.Context(), key, 0, 0).Val()[0]})
 	}
 	var kept []*redlock.Lease

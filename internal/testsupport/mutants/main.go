@@ -34,6 +34,7 @@ type detector struct {
 	schedules    int
 	kind         string // of the schedules; "": every kind
 	pkg, pattern string
+	module       string // the directory of a nested module, or ""
 }
 
 func schedules(n int) detector { return detector{schedules: n} }
@@ -41,6 +42,13 @@ func schedules(n int) detector { return detector{schedules: n} }
 func schedulesOf(kind string, n int) detector { return detector{schedules: n, kind: kind} }
 
 func test(dir, name string) detector { return detector{pkg: "./" + dir, pattern: "^" + name + "$"} }
+
+// integrationTest is test for a package of the module integration.
+func integrationTest(dir, name string) detector {
+	d := test(dir, name)
+	d.module = "integration"
+	return d
+}
 
 // String describes the detector for the report.
 func (d detector) String() string {
@@ -127,7 +135,7 @@ func (m mutant) run(seed uint64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	args := []string{"test", "-vet=off", "-failfast", "-ldflags=-s -w", "-overlay", overlay}
+	args := []string{"-C", cmp.Or(m.detector.module, "."), "test", "-vet=off", "-failfast", "-ldflags=-s -w", "-overlay", overlay}
 	out, err := exec.Command("go", append(args, m.detector.args(seed)...)...).CombinedOutput()
 	if err == nil {
 		if bytes.Contains(out, []byte("no tests to run")) {

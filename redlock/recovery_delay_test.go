@@ -80,6 +80,19 @@ func TestRecovery_MaxDelayKeepsFullBackoff(t *testing.T) {
 	}
 }
 
+// The policy is meant for quick requests, and each campaign makes one attempt.
+func TestRecovery_ShortMaxDelayKeepsPauseOfLead(t *testing.T) {
+	locktest.RunEachKind(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Attempts: 1, Delay: 10 * ms, MaxDelay: 10 * ms}))
+		c.Inject(locktest.Disconnect)
+		time.AfterFunc(time.Minute, func() { c.Inject(nil) })
+		locktest.WantErr(t, redlock.Lead(t.Context(), newLock(c.Client), locktest.Noop), nil)
+		if n := len(c.Sent(node.Acquire)); n < 100 || n > 140 {
+			t.Errorf("%d campaigns in a minute, want about 120", n)
+		}
+	})
+}
+
 func TestRecovery_LimitedAttemptsOutlastOutage(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client(redlock.WithRetry(redlock.RetryPolicy{Attempts: 10}))

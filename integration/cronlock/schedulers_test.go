@@ -2,6 +2,7 @@
 package cronlock_test
 
 import (
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/robfig/cron/v3"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
@@ -47,20 +49,17 @@ func TestGocronJobsOfOneFunction(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Shutdown() })
-	var told atomic.Bool
+	var log locktest.Log
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	for range 3 {
-		_, err = s.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func() {}), gocron.WithStartAt(gocron.WithStartImmediately()),
-			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) {
-				if strings.Contains(err.Error(), "gocron.WithName") {
-					told.Store(true)
-				}
-			})))
+		_, err = s.NewJob(gocron.DurationJob(time.Hour), gocron.NewTask(func() {}), gocron.WithStartAt(gocron.WithStartImmediately()))
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	s.Start()
-	redistest.Eventually(t, "a job that was skipped tells what to do", told.Load)
+	redistest.Eventually(t, "the log says what to do", func() bool { return strings.Contains(log.String(), "gocron.WithName") })
 }
 
 func TestCronRunsAJobOnOneHost(t *testing.T) {

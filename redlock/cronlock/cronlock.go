@@ -29,12 +29,7 @@ package cronlock
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"maps"
-	"strings"
-	"sync"
 
 	"github.com/redquorum/locks/redlock"
 )
@@ -54,20 +49,13 @@ type Locker[L unlocker] struct {
 	client *redlock.Client
 	opts   []redlock.Option
 
-	mu            sync.Mutex
-	lastJob       map[string]context.Context // most recent caller, by function name
-	warnOnce      sync.Once
 	failures      failureLog
 	functionNames functionNameLog
 }
 
 // NewLocker returns a [Locker] whose mutexes use client and opts. Leases are renewed automatically by default.
 func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Locker[L] {
-	return &Locker[L]{
-		client:  client,
-		opts:    append([]redlock.Option{redlock.WithAutoExtend(true)}, opts...),
-		lastJob: make(map[string]context.Context),
-	}
+	return &Locker[L]{client: client, opts: append([]redlock.Option{redlock.WithAutoExtend(true)}, opts...)}
 }
 
 // Lock acquires the mutex named key. gocron calls it before each run and skips the run on error. The errors are those
@@ -75,7 +63,7 @@ func NewLocker[L unlocker](client *redlock.Client, opts ...redlock.Option) *Lock
 //
 // gocron reports errors only to listeners, so Lock also logs to [slog.Default] when a job starts to be skipped because
 // of a failure, or because its wait has ended while the lock was still held. It also logs each name that looks like a
-// function's once, and once if jobs contend because they are named after the same function.
+// function's once.
 func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	defer func() { l.failures.record(key, l.Wait, err) }()
 	if _, ok := any(leaseUnlocker{}).(L); !ok {
@@ -87,33 +75,12 @@ func (l *Locker[L]) Lock(ctx context.Context, key string) (lock L, err error) {
 	if l.Wait {
 		acquire = m.Acquire
 	}
-	collides := l.detectNameCollision(ctx, key)
 	lease, err := acquire(ctx)
-	if collides && errors.Is(err, redlock.ErrHeld) {
-		err = fmt.Errorf("cronlock: several jobs are named after the same function, %q, "+
-			"so they share one lock and skip each other; give each its own name with gocron.WithName: %w", key, err)
-		l.warnOnce.Do(func() { slog.Warn(err.Error()) })
-	}
 	if err != nil {
 		return lock, err
 	}
 	lock, _ = any(leaseUnlocker{lease}).(L) // checked on entry
 	return lock, nil
-}
-
-// detectNameCollision records that job uses name, and reports whether another live job is named after the same
-// function. Other names may be shared deliberately. Jobs are identified by their contexts: gocron gives each its own
-// and cancels it when the job is removed.
-func (l *Locker[L]) detectNameCollision(job context.Context, name string) bool {
-	if !strings.Contains(name, ".") { // function names are package-qualified
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	maps.DeleteFunc(l.lastJob, func(_ string, other context.Context) bool { return other.Err() != nil })
-	last, ok := l.lastJob[name]
-	l.lastJob[name] = job //nolint:fatcontext // stored, not derived
-	return ok && last.Done() != job.Done()
 }
 
 // leaseUnlocker adapts a lease to gocron.Lock.

@@ -3,15 +3,11 @@ package cronlock_test
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redquorum/locks/fencing"
-	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -66,74 +62,6 @@ func TestLocker_RunsJobOnOneHost(t *testing.T) {
 			t.Error(err)
 		}
 	})
-}
-
-// gocron names jobs after their function, and gives each a context.
-func TestLocker_ReportsNameCollision(t *testing.T) {
-	var log strings.Builder
-	before := slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	defer slog.SetDefault(before)
-	const function, advice = "example.org/app.main.func1", "gocron.WithName"
-	l := cronlock.NewLocker[gocronLock](fakelock.New(t).Client(), redlock.WithMinHold(time.Minute))
-	skipped := func(job context.Context, name string) string {
-		t.Helper()
-		_, err := l.Lock(job, name)
-		if !errors.Is(err, redlock.ErrNotAcquired) {
-			t.Fatalf("%s: %v", name, err)
-		}
-		return err.Error()
-	}
-	acme, remove := context.WithCancel(t.Context())
-	globex, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for _, name := range []string{function, "report"} {
-		lock, err := l.Lock(acme, name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := lock.Unlock(acme); err != nil {
-			t.Fatal(err)
-		}
-	}
-	log.Reset() // of the warning about the name itself
-	if err := skipped(acme, function); strings.Contains(err, advice) {
-		t.Errorf("the same job, too soon: %s", err)
-	}
-	if err := skipped(globex, "report"); strings.Contains(err, advice) {
-		t.Errorf("a name that was given to two jobs: %s", err)
-	}
-	if log.Len() > 0 {
-		t.Errorf("logged: %s", log.String())
-	}
-	for range 2 {
-		for _, job := range []context.Context{globex, acme} {
-			if err := skipped(job, function); !strings.Contains(err, advice) {
-				t.Errorf("another job of the function: %s", err)
-			}
-		}
-	}
-	if strings.Count(log.String(), advice) != 1 {
-		t.Errorf("logged: %s", log.String())
-	}
-	remove()
-	if err := skipped(globex, function); strings.Contains(err, advice) {
-		t.Errorf("the other job was removed: %s", err)
-	}
-}
-
-// A guard's error can be about another lock.
-func TestLocker_GuardErrorIsNoCollision(t *testing.T) {
-	guard := fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error { return redlock.ErrNotAcquired })
-	l := cronlock.NewLocker[gocronLock](fakelock.New(t).Client(), redlock.WithFence(guard))
-	other, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for _, job := range []context.Context{t.Context(), other} {
-		_, err := l.Lock(job, "example.org/app.main.func1")
-		if !errors.Is(err, redlock.ErrNotFenced) || strings.Contains(err.Error(), "gocron.WithName") {
-			t.Errorf("got %v, want only the guard's error", err)
-		}
-	}
 }
 
 func TestLocker_Waits(t *testing.T) {

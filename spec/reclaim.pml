@@ -8,15 +8,15 @@
 #include "common.pml"
 
 /* The values of WITHOUT. Each rule is explained where it applies. */
-mtype = { GRACE, RESTORE, EXTEND, UNDRAWN, MARK }
+mtype = { GRACE, RESTORE, EXTEND, UNDRAWN, HIGHER, MARK, GRANTOR, ASK }
 
 /* The values of KINDS. With READERS, the first two clients are readers, and the third is a writer. */
 mtype = { EXCLUSIVE, READERS }
 
 /*
  * The values of FAULT. With LATE, the grace period can end before a holder has logged in. A rival can then get the lock,
- * so the model checks only that the holder learns of it at its login. With LATE_RESTART, the master can also restart
- * again before that.
+ * so the model checks only that the holder learns of it at its login or release. Before that, the master restarts again only
+ * with an exclusive lock whose rival has left and whose token is saved. With LATE_RESTART, it can restart at any time.
  */
 mtype = { LATE, LATE_RESTART }
 
@@ -44,10 +44,13 @@ byte displaced;  /* the holders whose lock a rival has had */
 
 /* ---- The master ---- */
 
+#define MAY_ERASE_RIVAL (displaced == EMPTY || FAULT == LATE_RESTART)
+#define RIVAL_IS_SAVED (KINDS == EXCLUSIVE && holders == displaced && file.counter == data.counter && file.locks == data.locks)
+
 inline restart() {
 	losses++;
 	if
-	:: true -> data.locks = EMPTY; data.counter = 0; restartedEmpty = true; printf("the master restarts empty\n")
+	:: MAY_ERASE_RIVAL -> data.locks = EMPTY; data.counter = 0; restartedEmpty = true; printf("the master restarts empty\n")
 	:: file.counter > 0 ->
 		data.locks = file.locks; data.counter = file.counter; restartedEmpty = false;
 		printf("the master restarts from its file\n")
@@ -63,7 +66,7 @@ inline restart() {
 
 active proctype master() {
 	do
-	:: atomic { losses < LOSSES && (displaced == EMPTY || FAULT == LATE_RESTART) -> restart() }
+	:: atomic { losses < LOSSES && (MAY_ERASE_RIVAL || RIVAL_IS_SAVED) -> restart() }
 	:: d_step { file.locks = data.locks; file.counter = data.counter; printf("the master saves its file\n") }
 	:: d_step { inGrace && (absent == EMPTY || FAULT != NONE) -> inGrace = false; printf("the grace period ends\n") }
 	od
@@ -77,6 +80,8 @@ inline acquire() {
 	drawn++; tokens[ID] = drawn; data.counter = drawn;
 	ADD(data.locks, ID); ADD(holders, ID);
 	printf("client %d acquires\n", ID);
+	/* Rule GRANTOR: a lock is not reclaimed from the process that has granted it, even if its acquire caused the login. */
+	absent = (RULE(GRANTOR) || losses == 0 -> absent : absent | ONLY(ID));
 	displaced = displaced | holders & RIVALS(ID);
 	if
 	:: displaced != EMPTY && FAULT == NONE -> printf("VIOLATION: a rival wins while a lease is valid\n"); assert(false)
@@ -90,17 +95,35 @@ inline endLease() { REMOVE(holders, ID); REMOVE(absent, ID); REMOVE(displaced, I
  * Rule UNDRAWN: a missing lock is restored only if this process cannot have drawn the counter's number. Otherwise a
  * rival may have had the lock and released it.
  *
+ * Rule HIGHER: nor is an exclusive lock restored if the counter has a later token, however old that is.
+ *
  * Rule MARK: a number that a reclaim has stored was not drawn here, so it does not count against other holders.
  */
-#define MAY_RESTORE (!RULE(UNDRAWN) || data.counter < recent || data.counter == tokens[ID] || \
+#define IS_OVERTAKEN (RULE(HIGHER) && !(KINDS == READERS && ID < 2) && data.counter > tokens[ID])
+#define MAY_RESTORE ((!RULE(UNDRAWN) || data.counter < recent) && !IS_OVERTAKEN || data.counter == tokens[ID] || \
 	RULE(MARK) && data.counter == mark)
+#define WOULD_RESTORE (MAY_RESTORE && (data.locks & RIVALS(ID)) == EMPTY)
+
+inline checkKept() {
+	if
+	:: HAS(displaced, ID) -> printf("VIOLATION: the holder does not learn that a rival has had the lock\n"); assert(false)
+	:: else
+	fi
+}
+
+inline checkLost() {
+	if /* a file can have the lock or counter of a predecessor, which ends the lease */
+	:: restartedEmpty && FAULT == NONE -> printf("VIOLATION: an empty restart ends a lease\n"); assert(false)
+	:: else
+	fi
+}
 
 /* Rule RESTORE: a holder's first call to a new process restores its lock. If that is refused, the lease ends. */
 inline reclaim() {
 	REMOVE(absent, ID);
 	if
 	:: !RULE(RESTORE)
-	:: RULE(RESTORE) && (HAS(data.locks, ID) || MAY_RESTORE && (data.locks & RIVALS(ID)) == EMPTY) ->
+	:: RULE(RESTORE) && (HAS(data.locks, ID) || WOULD_RESTORE) ->
 		printf("client %d reclaims its lock\n", ID);
 		if
 		:: MAY_RESTORE -> data.counter = MAX(data.counter, tokens[ID]); mark = data.counter
@@ -109,23 +132,26 @@ inline reclaim() {
 		ADD(data.locks, ID);
 		/* Rule EXTEND: a reclaim also extends a lock that is present, as the file may lack the last extension. */
 		outdated = (RULE(EXTEND) -> outdated & ~ONLY(ID) : outdated);
-		if
-		:: HAS(displaced, ID) -> printf("VIOLATION: a reclaim hides that a rival has had the lock\n"); assert(false)
-		:: else
-		fi
-	:: else ->
-		printf("client %d's reclaim is refused\n", ID);
-		if /* a file can have the lock or counter of a predecessor, which ends the lease */
-		:: restartedEmpty && FAULT == NONE -> printf("VIOLATION: an empty restart ends a lease\n"); assert(false)
-		:: else -> endLease()
-		fi
+		checkKept()
+	:: else -> printf("client %d's reclaim is refused\n", ID); checkLost(); endLease()
 	fi
+}
+
+/* Rule ASK: if a release precedes the reclaim and finds no lock, that is a loss only if the reclaim would be refused. */
+inline releaseLate() {
+	printf("client %d releases before it has reclaimed\n", ID);
+	if
+	:: HAS(data.locks, ID) || RULE(ASK) && WOULD_RESTORE -> checkKept()
+	:: else -> checkLost()
+	fi;
+	endLease()
 }
 
 active [CLIENTS] proctype client() {
 	do
 	:: d_step { tokens[ID] == 0 && !inGrace && (data.locks & RIVALS(ID)) == EMPTY -> acquire() }
 	:: d_step { HAS(absent, ID) -> reclaim() }
+	:: d_step { HAS(absent, ID) -> releaseLate() }
 	:: d_step { HAS(holders, ID) -> endLease(); printf("client %d's lease ends\n", ID) }
 	:: d_step { HAS(outdated, ID) ->
 		REMOVE(outdated, ID); REMOVE(data.locks, ID); printf("client %d's outdated lock expires\n", ID)

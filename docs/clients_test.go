@@ -16,7 +16,7 @@ import (
 var readmeOptions = []redlock.ClientOption{
 	redlock.WithKeyPrefix(""),
 	redlock.WithTTL(8 * time.Second),
-	redlock.WithWait(5 * time.Second),
+	redlock.WithWait(15 * time.Second),
 }
 
 // eachClient calls f in a bubble with each client that the README shows.

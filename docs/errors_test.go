@@ -30,7 +30,7 @@ var classes = map[string]error{
 // errorRow is a row of the table of errors in primitives.md.
 type errorRow struct {
 	text, ran, advice string
-	classes           []error // none in the default row
+	classes           []error // none in the row for the function's own error
 }
 
 type errorTable []errorRow
@@ -58,10 +58,10 @@ func readErrorTable(t *testing.T) (table errorTable) {
 	return table
 }
 
-// first returns the first row that matches err, as a switch does.
-func (table errorTable) first(err error) (errorRow, bool) {
+// first returns the first row that matches err. returned is the function's own error, if any.
+func (table errorTable) first(err, returned error) (errorRow, bool) {
 	for _, row := range table {
-		if row.classes == nil {
+		if row.classes == nil && returned != nil {
 			return row, true
 		}
 		for _, class := range row.classes {
@@ -77,6 +77,7 @@ func (table errorTable) first(err error) (errorRow, bool) {
 type job struct {
 	started, finished bool
 	elsewhere         bool // another caller does the same work
+	returned          error
 }
 
 // harm returns what goes wrong if a caller follows the table after err, or "".
@@ -87,7 +88,7 @@ func (table errorTable) harm(err error, j job) string {
 		}
 		return ""
 	}
-	row, ok := table.first(err)
+	row, ok := table.first(err, j.returned)
 	says := func(advice string) bool { return strings.HasPrefix(row.advice, advice) }
 	switch {
 	case !ok:
@@ -198,18 +199,7 @@ var results = map[string]workFunc{
 	"succeeds": locktest.Noop,
 	"fails":    func(context.Context) error { return errors.New("declined") },
 	"stops":    context.Cause,
-	"verifies": func(ctx context.Context) error {
-		lease, _ := redlock.FromContext(ctx)
-		return opaque(lease.Verify(ctx))
-	},
-}
-
-// opaque wraps the error of a lock inside a function, as the manual advises.
-func opaque(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("inside: %v", err) //nolint:errorlint // it must not match
+	"verifies": func(ctx context.Context) error { lease, _ := redlock.FromContext(ctx); return lease.Verify(ctx) },
 }
 
 // An ending prepares a scene, and returns the function to run under the lock.
@@ -260,7 +250,7 @@ var calls = map[string]call{
 		first := true
 		return redlock.Lead(ctx, l, func(ctx context.Context) error {
 			if !first { // a later term meets no incident
-				s.finished = true
+				s.finished, s.returned = true, nil
 				return nil
 			}
 			first = false
@@ -274,7 +264,8 @@ func (s *scene) play(end ending, inner, outer call) error {
 	record := func(fn workFunc) workFunc {
 		return func(ctx context.Context) error {
 			s.started = true
-			return fn(ctx)
+			s.returned = fn(ctx)
+			return s.returned
 		}
 	}
 	if outer == nil {
@@ -290,7 +281,7 @@ func (s *scene) play(end ending, inner, outer call) error {
 			return nil
 		}
 		s.elsewhere = false // the inner lock's holder does not finish the outer function
-		return opaque(err)
+		return err
 	}))
 }
 
@@ -306,7 +297,7 @@ func TestErrorTable_AdviceIsSafe(t *testing.T) {
 					if harm := table.harm(err, s.job); harm != "" {
 						t.Errorf("the table %s\nerror: %v", harm, err)
 					}
-					if row, ok := table.first(err); ok && err != nil {
+					if row, ok := table.first(err, s.returned); ok {
 						used[row.text] = true
 					}
 				})

@@ -37,6 +37,7 @@ func TestGracePeriod_IsSharedByClients(t *testing.T) {
 		time.Sleep(300 * ms)
 		wantFirstLockAfter(t, cl, 700*ms)
 		wantFirstLockAfter(t, cl, 0)
+		wantFirstLockAfter(t, cl, node.GracePeriod, redlock.WithKeyPrefix("other"))
 	})
 }
 

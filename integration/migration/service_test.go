@@ -52,7 +52,7 @@ func guideClient(t *testing.T, rdb *redis.Client) *redlock.Client {
 	client, err := redlock.New([]*redis.Client{rdb},
 		redlock.WithKeyPrefix(""),
 		redlock.WithTTL(8*time.Second),
-		redlock.WithWait(5*time.Second),
+		redlock.WithWait(15*time.Second),
 	)
 	if err != nil {
 		t.Fatal(err)

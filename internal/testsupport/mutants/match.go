@@ -47,7 +47,7 @@ func (d detector) exists() error {
 	if d.schedules > 0 {
 		return nil
 	}
-	files, err := filepath.Glob(filepath.Join(d.pkg, "*_test.go"))
+	files, err := filepath.Glob(filepath.Join(d.module, d.pkg, "*_test.go"))
 	if err != nil {
 		return err
 	}

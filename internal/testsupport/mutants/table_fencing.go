@@ -19,7 +19,7 @@ var fencingMutants = []mutant{
 		test(fencing, "TestCheckTxQuery_RewritesRowUnlessServerIsSingle")},
 	{"sql guard: Percona counts as a single server", fencing + "dialect.go",
 		"'wsrep_provider' AND", "'wsrep_provider' AND 0 AND",
-		integrationTest(fencing, "TestMariaDB$/^each_kind_of_cluster_is_detected")},
+		integrationTest(fencing, "TestMariaDB")},
 	{"sql guard: a server that does not answer counts as single", fencing + "sql.go",
 		"case clustered, showErr != nil:", "case clustered:",
 		test(fencing, "TestCheckTxQuery_RewritesRowUnlessServerIsSingle")},

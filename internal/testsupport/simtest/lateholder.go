@@ -13,53 +13,61 @@ import (
 // of that period is for a heartbeat, a login and the reclaim.
 const reconnectSlack = 300 * ms
 
-// planLateHolders cuts clients off across the restarts of one or two masters. The callers are few and their TTLs long, so
-// that a lease outlasts the cut, and one rival may be the only one to have had the lock meanwhile.
+// planLateHolders cuts holders off across the restarts of one or two masters, while rivals come and go.
 func (g *generator) planLateHolders(p *Plan) {
 	p.Reclaim, p.Nodes = true, 1+g.IntN(2)
 	p.Rates = []float64{g.rate(), g.rate()}[:p.Nodes]
-	for range 3 + g.IntN(2) {
-		c := Client{Rate: g.rate(), Latency: g.upTo(ms), Offset: g.upTo(900*ms) - 450*ms, Callers: make([]Caller, 1)}
-		for range 3 + g.IntN(3) {
-			c.Callers[0] = append(c.Callers[0], g.slowTask())
-		}
-		p.Clients = append(p.Clients, c)
+	for client := range 3 + g.IntN(2) {
+		p.Clients = append(p.Clients, Client{Rate: g.rate(), Latency: g.upTo(ms), Offset: g.upTo(900*ms) - 450*ms})
+		g.addCaller(p, client, g.upTo(node.GracePeriod), g.upTo(10*ms)) // so that it knows the first process
 	}
-	at := node.GracePeriod
+	at := 2 * node.GracePeriod
 	for range 1 + g.IntN(3) {
-		at += g.upTo(4 * time.Second)
 		restart := g.addRestart(p, at)
-		for client := range p.Clients {
-			if g.oneIn(2) {
-				g.addCut(p, client, restart)
-			}
-		}
 		at += restart.For
+		for _, client := range g.Perm(len(p.Clients))[:1+g.IntN(2)] {
+			g.addLateHolder(p, client, restart)
+		}
+		for range 1 + g.IntN(4) {
+			g.addCaller(p, g.IntN(len(p.Clients)), at+g.upTo(2*time.Second), g.upTo(time.Second))
+		}
+		at += g.upTo(10 * time.Second)
 	}
 }
 
-// slowTask returns a task that holds its lock for up to a few seconds, mostly without any call.
-func (g *generator) slowTask() Task {
+// addLateHolder makes a client take a lock before a restart, and cuts it off from some of the masters until after it. The
+// holder mostly finishes about when the cut ends, so its release may precede or follow its reclaim, or get no answer.
+func (g *generator) addLateHolder(p *Plan, client int, restart Fault) {
+	cut := Fault{At: restart.At - g.upTo(100*ms), Kind: Cut, Client: client}
+	end := restart.At + restart.For + g.upTo(reconnectSlack)
+	if !g.oneIn(3) {
+		end += node.GracePeriod + g.upTo(4*time.Second)
+	}
+	cut.For = end - cut.At
+	for _, cut.Node = range g.Perm(p.Nodes)[:1+g.IntN(p.Nodes)] {
+		p.Faults = append(p.Faults, cut)
+	}
+	called := cut.At - g.upTo(500*ms)
+	hold := end - called + g.upTo(700*ms) - 100*ms
+	if g.oneIn(4) {
+		hold = g.upTo(2 * hold)
+	}
+	g.addCaller(p, client, called, hold)
+}
+
+// addCaller adds a caller that asks for a lock at the given time, and holds it for that long. Its TTL outlasts a cut.
+func (g *generator) addCaller(p *Plan, client int, at, hold time.Duration) {
 	task := Task{
-		After: g.upTo(2 * time.Second), Lock: g.lock(), TTL: g.uniqueTTL(4*time.Second + g.upTo(4*time.Second).Truncate(ms)),
-		Extend: g.oneIn(2), Do: g.oneIn(2), Actions: []Action{{After: g.upTo(4 * time.Second)}},
+		After: at, Lock: g.lock(), TTL: g.uniqueTTL(7*time.Second + g.upTo(4*time.Second).Truncate(ms)),
+		Extend: g.oneIn(2), Do: g.oneIn(2), Actions: []Action{{After: hold}},
 	}
 	if g.oneIn(2) {
 		task.Wait = 10*ms + g.upTo(2*time.Second)
 	}
 	if g.oneIn(4) {
-		task.Actions = append(task.Actions, Action{After: g.upTo(300 * ms), Kind: []ActionKind{Verify, Downgrade}[g.IntN(2)]})
+		task.Actions = append(task.Actions, Action{After: g.upTo(100 * ms), Kind: []ActionKind{Verify, Downgrade}[g.IntN(2)]})
 	}
-	return task
-}
-
-// addCut cuts a client off from some of the masters, from before a restart until some time after it.
-func (g *generator) addCut(p *Plan, client int, restart Fault) {
-	before, after := g.upTo(200*ms), g.upTo([]time.Duration{reconnectSlack, 4 * time.Second}[g.IntN(2)])
-	cut := Fault{At: restart.At - before, For: before + restart.For + after, Kind: Cut, Client: client}
-	for _, cut.Node = range g.Perm(p.Nodes)[:1+g.IntN(p.Nodes)] {
-		p.Faults = append(p.Faults, cut)
-	}
+	p.Clients[client].Callers = append(p.Clients[client].Callers, Caller{task})
 }
 
 // isLate reports whether the holder may have missed the grace period of a master that has restarted since its call: the
@@ -103,9 +111,15 @@ func (h *History) checkTold(a *acquisition, err error) {
 	case !h.plan.Reclaim, errors.Is(err, redlock.ErrClosed):
 	case !told && a.rival != nil && a.answered && !h.restartedSince(a.rival.called):
 		h.violatef("hidden rival: %v has had %v, and the release of %v returns %v", a.rival, a.rival.lock, a, err)
-	case told && h.now() < a.expires && !h.mayLoseToRestart(a):
+	case told && h.now() < a.expires && !h.mayLoseToRestart(a) && !h.failedSince(a.ended):
 		h.violatef("false loss: %v has reached the masters in time, and its release of %v returns %v", a, a.lock, err)
 	}
+}
+
+// failedSince reports whether a fault has begun since the given time. A release that has found no lock may then get no vote
+// on its reclaim, and must report the loss. The caller holds mu.
+func (h *History) failedSince(since time.Duration) bool {
+	return slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return since <= f.At && f.At <= h.now() })
 }
 
 // restartedSince reports whether a master has restarted since the given time, and so may lack a rival's token: the limit

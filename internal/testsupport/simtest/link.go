@@ -41,6 +41,10 @@ func (l *link) String() string { return l.conn.String() }
 func (l *link) Put(c *node.Call) {
 	l.mu.Lock()
 	cause := l.sendErr()
+	if cause == nil && l.awaitsRedial() {
+		cause = errTimeout
+		c.AllowRetry()
+	}
 	if cause == nil {
 		l.queue = append(l.queue, queuedCall{c, l.net.now()})
 		if !l.busy {

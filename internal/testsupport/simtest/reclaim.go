@@ -6,8 +6,11 @@ import (
 	"github.com/redquorum/locks/internal/node"
 )
 
-// heartbeatsPerCheck is how many heartbeats an idle link takes to notice a restart, as in package redisnode.
-const heartbeatsPerCheck = 5
+// These are as in package redisnode.
+const (
+	heartbeatsPerCheck = 5        // that an idle link takes to notice a restart
+	redialInterval     = 200 * ms // after a failed login
+)
 
 // planReclaims restarts one or two masters under clients with default settings. Every holder reaches the new process
 // within its grace period, so no check makes an exception for these restarts.
@@ -43,8 +46,14 @@ func (g *generator) addRestart(p *Plan, at time.Duration) Fault {
 	return f
 }
 
-// Reconnect implements [node.Reconnector]. A link logs in again after any failed batch.
-func (l *link) Reconnect() {}
+// awaitsRedial reports whether the link still takes its master for unreachable, although a cut has just ended. The caller
+// holds mu.
+func (l *link) awaitsRedial() bool {
+	return l.watcher != nil && l.broken && l.net.plan.faultEnd(l.net.now()-redialInterval, l.client, l.node, Cut) > 0
+}
+
+// Reconnect implements [node.Reconnector].
+func (l *link) Reconnect() { l.setBroken(false) }
 
 // Watch implements [node.Watchable].
 func (l *link) Watch(w node.Watcher) { l.watcher = w }

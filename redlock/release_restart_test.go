@@ -147,3 +147,22 @@ func TestRelease_RecountsVotesAfterRestart(t *testing.T) {
 		}
 	}
 }
+
+// Masters that identify no process, like those behind wrapped clients, never reclaim.
+func TestRelease_FailsEarlyWithoutReclaims(t *testing.T) {
+	locktest.Run(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		holder.Inject(locktest.Only(node.Identify, locktest.Disconnect))
+		l := locktest.Acquire(t, holder.Mutex("a"))
+		holder.Links[0].Inject(locktest.Disconnect)
+		holder.Links[1].Inject(func(op *node.Op) locktest.Fault {
+			if op.Kind == node.Identify {
+				return locktest.Disconnect(op)
+			}
+			return locktest.DropReply(op)
+		})
+		if took := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum) }); took != 0 {
+			t.Errorf("the release failed after %v", took)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/node/memnode"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -77,38 +78,31 @@ func TestGracePeriod_FollowsProcessThatClientKnew(t *testing.T) {
 	})
 }
 
-// The client finds the process that it knows, so only a flush can have removed the key.
-func TestGracePeriod_SparesKnownProcess(t *testing.T) {
+// wantLockAfterReturn checks how long a lock takes if a client returns to the same old process, whose keys have changed.
+func wantLockAfterReturn(t *testing.T, want time.Duration, change func(n *memnode.Node)) {
+	t.Helper()
 	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
 		c := cl.Client()
 		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
 		c.Inject(locktest.Disconnect)
 		locktest.WantErr(t, locktest.TryUnrelated(t, c), redlock.ErrNoQuorum)
 		time.Sleep(time.Minute)
-		cl.Nodes[0].Wipe()
+		change(cl.Nodes[0])
 		c.Inject(nil)
-		if took := locktest.Elapsed(func() { locktest.WantErr(t, locktest.TryUnrelated(t, c), nil) }); took != 0 {
-			t.Errorf("the lock took %v", took)
+		if took := locktest.Elapsed(func() { locktest.WantErr(t, locktest.TryUnrelated(t, c), nil) }); took != want {
+			t.Errorf("the lock took %v, want %v", took, want)
 		}
 	})
 }
 
+// The client finds the process that it knows, so only a flush can have removed the key.
+func TestGracePeriod_SparesKnownProcess(t *testing.T) {
+	wantLockAfterReturn(t, 0, (*memnode.Node).Wipe)
+}
+
 // The process has been a replica meanwhile, and so has the key of another master.
 func TestGracePeriod_FollowsFailback(t *testing.T) {
-	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		c.Inject(locktest.Disconnect)
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), redlock.ErrNoQuorum)
-		time.Sleep(time.Minute)
-		cl.Nodes[0].Set("{lock}:redlock:grace", "abc 0 0")
-		c.Inject(nil)
-		began := time.Now()
-		locktest.WantErr(t, locktest.TryUnrelated(t, c), nil)
-		if time.Since(began) != node.GracePeriod {
-			t.Errorf("the lock took %v, want %v", time.Since(began), node.GracePeriod)
-		}
-	})
+	wantLockAfterReturn(t, node.GracePeriod, func(n *memnode.Node) { n.Set("{lock}:redlock:grace", "abc 0 0") })
 }
 
 func TestGracePeriod_StartsOverAfterClockStep(t *testing.T) {

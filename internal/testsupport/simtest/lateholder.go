@@ -106,32 +106,30 @@ func (h *History) recordAnswer(holder string) {
 
 // checkTold checks what a holder knows once its release has returned err: it has been told of any rival if a master has
 // answered, and of no loss if it has reached every new process in time. The caller holds mu.
+//
+// A later restart can erase the rival's token: the limit "A reclaim can hide an earlier loss". A fault during the release
+// can leave it without a vote on its reclaim, so that it must report a loss.
 func (h *History) checkTold(a *acquisition, err error) {
 	switch told := errors.Is(err, redlock.ErrLeaseLost); {
 	case !h.plan.Reclaim, errors.Is(err, redlock.ErrClosed):
-	case !told && a.rival != nil && a.answered && !h.restartedSince(a.rival.called):
+	case !told && a.rival != nil && a.answered && !h.faultSince(a.rival.called, Stop, Wipe):
 		h.violatef("hidden rival: %v has had %v, and the release of %v returns %v", a.rival, a.rival.lock, a, err)
-	case told && h.now() < a.expires && !h.mayLoseToRestart(a) && !h.failedSince(a.ended):
+	case told && h.now() < a.expires && !h.mayLoseToRestart(a) && !h.faultSince(a.ended, Stop, Wipe, Cut):
 		h.violatef("false loss: %v has reached the masters in time, and its release of %v returns %v", a, a.lock, err)
 	}
 }
 
-// failedSince reports whether a fault has begun since the given time. A release that has found no lock may then get no vote
-// on its reclaim, and must report the loss. The caller holds mu.
-func (h *History) failedSince(since time.Duration) bool {
-	return slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return since <= f.At && f.At <= h.now() })
-}
-
-// restartedSince reports whether a master has restarted since the given time, and so may lack a rival's token: the limit
-// "A reclaim can hide an earlier loss". The caller holds mu.
-func (h *History) restartedSince(since time.Duration) bool {
-	return slices.ContainsFunc(h.plan.Faults, func(f Fault) bool { return f.Kind <= Wipe && since <= f.At && f.At <= h.now() })
+// faultSince reports whether a fault of one of the kinds has begun since the given time. The caller holds mu.
+func (h *History) faultSince(since time.Duration, kinds ...FaultKind) bool {
+	return slices.ContainsFunc(h.plan.Faults, func(f Fault) bool {
+		return slices.Contains(kinds, f.Kind) && since <= f.At && f.At <= h.now()
+	})
 }
 
 // mayLoseToRestart reports whether the holder was late, or is the rival of one that has reclaimed the lock after a second
-// restart: the same limit. The caller holds mu.
+// restart: the limit "A reclaim can hide an earlier loss". The caller holds mu.
 func (h *History) mayLoseToRestart(a *acquisition) bool {
-	return h.isLate(a) || h.restartedSince(a.called) && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
+	return h.isLate(a) || h.faultSince(a.called, Stop, Wipe) && slices.ContainsFunc(h.acquisitions, func(o *acquisition) bool {
 		return o.rival != nil && o.lock.sharesKeys(a.lock) && (o.ended == 0 || o.ended > a.granted)
 	})
 }

@@ -166,3 +166,45 @@ func TestRelease_FailsEarlyWithoutReclaims(t *testing.T) {
 		}
 	})
 }
+
+// A master that is down fails at once, so a release that did not wait for the other would never hear of the rival.
+func TestRelease_ReportsRivalWhileOneMasterIsDown(t *testing.T) {
+	for kind, pair := range rivalries() {
+		t.Run(kind, func(t *testing.T) {
+			for down := range 2 {
+				locktest.Run(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+					holder := cl.Client()
+					l := locktest.Acquire(t, pair[0](holder.Client))
+					holder.Inject(locktest.Disconnect)
+					restartAll(cl, "empty")
+					locktest.Acquire(t, pair[1](cl.Client().Client))
+					time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
+					holder.Links[1-down].Inject(locktest.Only(node.Release, locktest.Latency(30*ms)))
+					locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+				})
+			}
+		})
+	}
+}
+
+// The node timeout limits the wait for both votes, in the release and in its one repetition.
+func TestRelease_BoundsWaitForHungMaster(t *testing.T) {
+	for name, other := range map[string]locktest.Injector{
+		"the other is healthy": nil,
+		"the other is down":    locktest.Only(node.Release, locktest.Disconnect),
+		"the other is stale":   locktest.Only(node.Release, func(*node.Op) locktest.Fault { return staleConnection }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.Run(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+				holder := cl.Client()
+				l := locktest.Acquire(t, holder.Mutex("a"))
+				holder.Links[0].Inject(other)
+				holder.Links[1].Inject(locktest.Only(node.Release, locktest.Latency(10*locktest.NodeTimeout)))
+				took := locktest.Elapsed(func() { locktest.WantErr(t, l.Release(t.Context()), redlock.ErrNoQuorum) })
+				if limit := 2 * locktest.NodeTimeout; took > limit {
+					t.Errorf("the release failed after %v, want at most %v", took, limit)
+				}
+			})
+		})
+	}
+}

@@ -20,7 +20,8 @@ import (
 //
 // If CheckTx returns nil, t is the highest token for name and is recorded on commit; other checks of name block until
 // the transaction ends. Otherwise the caller must roll back. After [ErrConflict], it should repeat the whole
-// transaction. See [Guard] for the other errors, and [SQLGuard] for replicated databases.
+// transaction. See [Guard] for the other errors, and [SQLGuard] for replicated databases. The commit is the caller's,
+// so its error does not match [ErrCommitUnknown], although it may have taken effect.
 func CheckTx[Row interface{ Scan(dest ...any) error }](
 	ctx context.Context, g *SQLGuard, queryRow func(ctx context.Context, query string, args ...any) Row,
 	name string, t Token,

@@ -27,6 +27,28 @@ func TestWithFence_GroupUsesOneTransaction(t *testing.T) {
 	}
 }
 
+// The caller of Do would take ErrCommitUnknown for the result of its own transaction.
+func TestWithFence_HidesUnknownCommitOfCheck(t *testing.T) {
+	guard := fencing.NewSQLGuard((&fakeDB{echo: true, commitErr: errTest}).open(t), fencing.PostgreSQL)
+	err := redlock.Do(t.Context(), fakelock.New(t).Client().Group([]string{"a", "b"}, redlock.WithFence(guard)), noWork)
+	if !errors.Is(err, redlock.ErrNotFenced) || !errors.Is(err, errTest) || errors.Is(err, fencing.ErrCommitUnknown) {
+		t.Errorf("got %v, want ErrNotFenced and its cause, but not ErrCommitUnknown", err)
+	}
+}
+
+// A loss hides the cancellation that it causes, but not what that has done to the commit.
+func TestDo_KeepsUnknownCommitAfterLoss(t *testing.T) {
+	guard := fencing.NewSQLGuard((&fakeDB{echo: true, commitErr: context.Canceled}).open(t), fencing.PostgreSQL)
+	fake := fakelock.New(t)
+	err := redlock.Do(t.Context(), fake.Client().Mutex("a"), func(ctx context.Context) error {
+		defer fake.Lose("a")
+		return guard.Tx(ctx, "a", 7, writeNothing)
+	})
+	if !errors.Is(err, redlock.ErrLeaseLost) || !errors.Is(err, fencing.ErrCommitUnknown) {
+		t.Errorf("got %v, want ErrLeaseLost and ErrCommitUnknown", err)
+	}
+}
+
 type tenantGuard struct{ *fencing.SQLGuard }
 
 func (g tenantGuard) Check(ctx context.Context, name string, t fencing.Token) error {

@@ -23,6 +23,10 @@ func TestPostgreSQL(t *testing.T) {
 		"GORM fails without a panic if it cannot prepare":        unpreparedByGORM,
 		"a role need not create tables":                          restrictedRole,
 		"the last piece is sold once":                            lastPiece,
+		"a refused commit is classified":                         refusedCommit,
+		"lib/pq: a refused commit is classified":                 withLibPQ(refusedCommit),
+		"lib/pq: a context that ends prevents the commit":        withLibPQ(contextEndsBeforeCommit),
+		"lib/pq: a fault at the commit is reported truthfully":   withLibPQ(faultAtCommit),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -22,6 +22,7 @@ func testServer(t *testing.T, d database) {
 		"the tokens of old leases can be told by their time":             forgetOld,
 		"a conflict is repeated or reported as one":                      conflicts,
 		"a conflict in the function is recognized":                       conflictInFunction,
+		"a fault at the commit is reported truthfully":                   faultAtCommit,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

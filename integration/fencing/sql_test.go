@@ -31,6 +31,7 @@ func testDatabase(t *testing.T, d database) {
 		"what is rolled back is forgotten":                      rollback,
 		"one holder may write twice, and at the same time":      equalTokens,
 		"many writers with tokens out of order":                 manyWriters,
+		"a context that ends prevents the commit":               contextEndsBeforeCommit,
 		"a wait ends with its context":                          waitEnds,
 		"a process that was paused cannot write any more":       pausedWriter,
 		"a table that cannot guard is refused":                  defectiveTables,

@@ -19,6 +19,10 @@ func TestSQLite(t *testing.T) {
 		t.Parallel()
 		busyDatabase(t, files())
 	})
+	t.Run("a context that ends during the commit does not hide it", func(t *testing.T) {
+		t.Parallel()
+		contextEndsDuringSQLiteCommit(t, files())
+	})
 }
 
 // The recipe of docs/fencing.md for unit tests.

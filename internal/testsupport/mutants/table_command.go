@@ -62,6 +62,16 @@ var commandMutants = []mutant{
 		"Endpoints[i].Server != nil", "Endpoints[i].Sentinel == nil",
 		test(doctor, "TestDoctor_BlamesNoBalancerForFailover")},
 
+	{"run: a loss that the release finds counts as success", cliRun + "run.go",
+		"errors.Is(err, redlock.ErrLeaseLost) ||", "",
+		test(cliRun, "TestRun_ReportsResultOfRelease")},
+	{"run: a release without a quorum counts as a loss", cliRun + "run.go",
+		"errors.Is(err, redlock.ErrLeaseLost) ||", "err != nil ||",
+		test(cliRun, "TestRun_ReportsResultOfRelease")},
+	{"run: a loss that the release finds hides the command's exit code", cliRun + "run.go",
+		"if result.Code != 0 {", "if result.Code != 0 && err == nil {",
+		test(cliRun, "TestRun_ReportsResultOfRelease")},
+
 	{"leftovers: killing them counts as success", cliRun + "run.go",
 		"result.KilledLeftovers && !o.acceptsKill", "false",
 		test(cliRun, "TestRun_FailsAfterKillingLeftovers")},

@@ -1,0 +1,41 @@
+//go:build unix
+
+package run_test
+
+import (
+	"testing"
+
+	"github.com/redquorum/locks/cmd/redlock/internal/cli"
+	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+	"github.com/redquorum/locks/internal/testsupport/redistest"
+)
+
+// The TTL is so long that no renewal notices the fault before the command exits.
+func TestRun_ReportsResultOfRelease(t *testing.T) {
+	t.Parallel()
+	takeOver := func(s *redistest.Server) { s.DB.Set(t.Context(), "lock:job", "rival", 0) }
+	for name, tt := range map[string]struct {
+		fault   func(*redistest.Server)
+		exit    string
+		code    int
+		message string
+	}{
+		"loss after success":   {takeOver, "exit 0", cli.ExitLeaseLost, "lease lost"},
+		"loss after failure":   {takeOver, "exit 3", 3, "lease lost"},
+		"loss after a signal":  {takeOver, "kill -TERM $$", 143, "lease lost"},
+		"outage after success": {(*redistest.Server).Kill, "exit 0", 0, "no quorum"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.Start(t, 1)
+			started, quotedStarted := clitest.TempPath(t, "started")
+			finish, quotedFinish := clitest.TempPath(t, "finish")
+			r := clitest.Start(t, redistest.URLs(servers), "run", "--ttl", "1h", "job", "--", "sh", "-c",
+				"touch "+quotedStarted+"; until [ -e "+quotedFinish+" ]; do sleep 0.02; done; "+tt.exit)
+			redistest.Eventually(t, "the command runs", clitest.Exists(started))
+			tt.fault(servers[0])
+			clitest.WriteFile(t, finish, "", 0o600)
+			r.ExpectText(tt.code, tt.message)
+		})
+	}
+}

@@ -61,7 +61,7 @@ func WithLabels(f func(a redlock.Acquisition) []attribute.KeyValue) Option {
 
 // Attach records spans and metrics for client until detach is called. Each span is a child of the span in the context
 // that acquired the lock. Spans are created asynchronously once their operation has ended, so lock calls do not wait
-// for them.
+// for them. A successful extension has only metrics.
 //
 // Call Attach before the client's first use: waits, leases and outages that began earlier are not counted. Call detach
 // when you replace the client, as its gauges keep their values after Close.

@@ -2,8 +2,6 @@ package tracing_test
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/redquorum/locks/internal/testsupport/locktest"
@@ -30,13 +28,7 @@ func TestAttach_FailedReleaseDoesNotFailHold(t *testing.T) {
 			s.Node(1).Stop()
 			return nil
 		}))
-		var got []string
-		for _, span := range s.endedSpans() {
-			got = append(got, fmt.Sprint(span.Name, " ", attrValue(span.Attributes, "redlock.outcome")))
-		}
-		if want := []string{"acquire mutex ok", "hold mutex ok", "release mutex no_quorum"}; !slices.Equal(got, want) {
-			t.Errorf("%q, want %q", got, want)
-		}
+		s.wantSpans("acquire mutex ok", "hold mutex ok", "release mutex no_quorum")
 		s.wantMetric("redlock.lease.lost", map[string]int64{"": 0})
 	})
 }

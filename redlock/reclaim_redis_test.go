@@ -140,12 +140,30 @@ func TestGracePeriod_IsNotRepeatedAfterFlush(t *testing.T) {
 	s, _ := redistest.StartStill(t, time.Now())
 	for _, want := range []time.Duration{node.GracePeriod, 0, 0} {
 		s.DB.FlushAll(t.Context())
-		c := locktest.Open(t, []*redistest.Server{s})
-		_, _ = c.Health(t.Context())
-		if got := s.DB.Get(t.Context(), "{lock}:redlock:grace").Val(); !strings.HasSuffix(got, fmt.Sprint(" ", want.Milliseconds())) {
-			t.Errorf("the grace period is %q, want a length of %v", got, want)
-		}
-		_ = c.Close()
+		wantStoredGracePeriod(t, s, want)
+	}
+}
+
+// An application on the same server has tried to flush it, and has set a key.
+func TestGracePeriod_IgnoresRefusedFlush(t *testing.T) {
+	t.Parallel()
+	s, _ := redistest.StartStill(t, time.Now())
+	locktest.WantErr(t, s.DB.Do(t.Context(), "ACL", "SETUSER", "default", "-flushdb").Err(), nil)
+	if s.DB.FlushDB(t.Context()).Err() == nil {
+		t.Fatal("the flush was not refused")
+	}
+	s.DB.Set(t.Context(), "page", "text", 0)
+	wantStoredGracePeriod(t, s, node.GracePeriod)
+}
+
+// wantStoredGracePeriod checks the length of the grace period that a new client's login stores.
+func wantStoredGracePeriod(t *testing.T, s *redistest.Server, want time.Duration) {
+	t.Helper()
+	c := locktest.Open(t, []*redistest.Server{s})
+	defer c.Close()
+	_, _ = c.Health(t.Context())
+	if got := s.DB.Get(t.Context(), "{lock}:redlock:grace").Val(); !strings.HasSuffix(got, fmt.Sprint(" ", want.Milliseconds())) {
+		t.Errorf("the grace period is %q, want a length of %v", got, want)
 	}
 }
 

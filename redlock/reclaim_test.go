@@ -168,22 +168,27 @@ func TestReclaim_TellsLateHolder(t *testing.T) {
 	}
 }
 
-// A writer has come and gone. One reader's lock is still there, as if from a file, but that must not vouch for the other.
+// A writer has come and gone. Another primitive's lock is still there, as if from a file, but that must not vouch for the
+// reader that shares its counter.
 func TestReclaim_PresentLockHidesNoRival(t *testing.T) {
-	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
-		present, missing := cl.Client(), cl.Client()
-		kept := locktest.Acquire(t, present.Mutex("a"))
-		lost := locktest.Acquire(t, missing.RWMutex("a").Reader())
-		present.Inject(locktest.Disconnect)
-		missing.Inject(locktest.Disconnect)
-		locktest.Evict(cl.Nodes, ":rw:readers")
-		restarts["with data"](cl.Nodes[0])
-		locktest.WantTry(t, cl.Client().RWMutex("a").Writer(), nil)
-		present.Inject(nil)
-		locktest.WantErr(t, kept.Verify(t.Context()), nil)
-		missing.Inject(nil)
-		locktest.WantErr(t, lost.Verify(t.Context()), redlock.ErrLeaseLost)
-	})
+	for _, kind := range []string{"mutex", "one permit"} {
+		t.Run(kind, func(t *testing.T) {
+			locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+				present, missing := cl.Client(), cl.Client()
+				kept := locktest.Acquire(t, locktest.ExclusiveKinds[kind](present.Client))
+				lost := locktest.Acquire(t, missing.RWMutex("a").Reader())
+				present.Inject(locktest.Disconnect)
+				missing.Inject(locktest.Disconnect)
+				locktest.Evict(cl.Nodes, ":rw:readers")
+				restarts["with data"](cl.Nodes[0])
+				locktest.WantTry(t, cl.Client().RWMutex("a").Writer(), nil)
+				present.Inject(nil)
+				locktest.WantErr(t, kept.Verify(t.Context()), nil)
+				missing.Inject(nil)
+				locktest.WantErr(t, lost.Verify(t.Context()), redlock.ErrLeaseLost)
+			})
+		})
+	}
 }
 
 // The rival knows the former process, and its acquire causes its first login to the new one. It must not then reclaim that

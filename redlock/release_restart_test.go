@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -83,6 +84,42 @@ func TestRelease_ReportsRivalAfterRestart(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The rival has had only the group's last name.
+func TestRelease_ReportsRivalOfAnyName(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		holder := cl.Client()
+		l := locktest.Acquire(t, holder.Group([]string{"a", "b"}))
+		holder.Inject(locktest.Disconnect)
+		restartAll(cl, "empty")
+		locktest.WantTry(t, cl.Client().Mutex("b"), nil)
+		time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
+		holder.Inject(nil)
+		locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+	})
+}
+
+// The snapshot has only the counter of a predecessor.
+func TestRelease_IgnoresCounterFromBeforeRestart(t *testing.T) {
+	runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, _ locktest.Factory) {
+		l := locktest.Acquire(t, newLock(cl.Client().Client))
+		time.Sleep(2*time.Second + heartbeat/2)
+		locktest.RestartEmpty(cl.Nodes[0])
+		cl.Nodes[0].Set(locktest.Keys(t, "a").Fence, fmt.Sprint(int64(l.Token())-1))
+		locktest.WantErr(t, l.Release(t.Context()), nil)
+	})
+}
+
+// The other reader has reclaimed first. It would be the rival of a writer, but the holder is a reader by now.
+func TestRelease_RestartExplainsMissingDowngradedLock(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		leases := holdings()["downgraded"].acquire(t, cl)
+		time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
+		restartAll(cl, "empty")
+		locktest.WantErr(t, leases[1].Verify(t.Context()), nil)
+		locktest.WantErr(t, leases[0].Release(t.Context()), nil)
+	})
 }
 
 // Once the lock is back, the restart no longer explains its absence.

@@ -2,6 +2,9 @@ package main
 
 var lateHolders = test("internal/testsupport/simtest", "TestRun_TellsLateHoldersTheTruth")
 
+// askReclaim sends the question of a late release.
+const askReclaim = "return c.engine.startRound(op, others)"
+
 // reclaimMutants break the grace period, reclaims, late releases and heartbeats.
 var reclaimMutants = []mutant{
 	{"grace period: acquires do not wait", quorum + "reclaim.go",
@@ -31,6 +34,9 @@ var reclaimMutants = []mutant{
 	{"grace period: a flush in a start script cancels it", lua + "node/identify.lua",
 		" and string.find(stats, 'cmdstat_set:', 1, true)", "",
 		test(redlock, "TestGracePeriod_IsNotRepeatedAfterFlush")},
+	{"grace period: a refused flush cancels it", lua + "node/identify.lua",
+		"calls=[1-9]", "calls=",
+		test(redlock, "TestGracePeriod_IgnoresRefusedFlush")},
 	{"grace period: it depends on the order of INFO", lua + "node/identify.lua",
 		"'uptime_in_seconds:(", "'run_id.-uptime_in_seconds:(",
 		test(redlock, "TestGracePeriod_ReadsInfoInAnyOrder")},
@@ -95,6 +101,12 @@ var reclaimMutants = []mutant{
 	{"reclaim: a lock that is present marks a rival's token", lua + "mutex/reclaim.lua",
 		"  if restorable[i] then", "  if true then",
 		test(redlock, "TestReclaim_PresentLockHidesNoRival")},
+	{"reclaim: a hold that is present marks a rival's token", lua + "shared/reclaim.lua",
+		"if restorable then", "if true then",
+		test(redlock, "TestReclaim_PresentLockHidesNoRival")},
+	{"reclaim: a holder's own token counts as a rival's", lua + "reclaim.lua",
+		" or number == token", "",
+		test(redlock, "TestRelease_RepetitionSucceedsWithOwnToken")},
 	{"reclaim: a server that refuses writes leaves the lease valid", lua + "reclaim.lua",
 		"return writable and (", "return (",
 		test(redlock, "TestReclaim_ServerRefusesWrites")},
@@ -150,6 +162,30 @@ var reclaimMutants = []mutant{
 	{"late release: its repetition proves a loss on the other master", quorum + "release_restart.go",
 		"v = first[r.index]", "",
 		test(redlock, "TestRelease_RecountsVotesAfterRestart")},
+	{"late release: its repetition proves a loss without a restart", quorum + "release.go",
+		" && slices.ContainsFunc(c.engine.reclaimers, c.predates):\n", ":\n\t\treturn last\n\tcase false:\n",
+		test(redlock, "TestRelease_RepetitionProvesNoLoss")},
+	{"late release: its repetition takes a successor for a rival", quorum + "release_restart.go",
+		"r.graceLeft() > 0", "false",
+		test(redlock, "TestRelease_RepetitionTakesNoSuccessorForRival")},
+	{"late release: its repetition hides a rival after the grace period", quorum + "release_restart.go",
+		" && r.graceLeft() > 0", "",
+		test(redlock, "TestRelease_RepetitionReportsRival")},
+	{"late release: one that was never sent hides a rival", quorum + "release_restart.go",
+		"Delivery == node.InDoubt", "Delivery != node.Replied",
+		test(redlock, "TestRelease_RepetitionReportsRival")},
+	{"late release: its question omits a group's other names", quorum + "release_restart.go",
+		askReclaim, "op.Keys = op.Keys[:1]; " + askReclaim,
+		test(redlock, "TestRelease_ReportsRivalOfAnyName")},
+	{"late release: its question omits the token", quorum + "release_restart.go",
+		askReclaim, "op.Token = 0; " + askReclaim,
+		test(redlock, "TestRelease_IgnoresCounterFromBeforeRestart")},
+	{"late release: its question omits the start of the process", quorum + "release_restart.go",
+		askReclaim, "op.Known = new(node.Process); " + askReclaim,
+		test(redlock, "TestRelease_IgnoresCounterFromBeforeRestart")},
+	{"late release: its question ignores a downgrade", quorum + "release_restart.go",
+		askReclaim, "op.Primitive = c.req.Primitive; " + askReclaim,
+		test(redlock, "TestRelease_RestartExplainsMissingDowngradedLock")},
 	{"late release: it does not wait for the other master", quorum + "release.go",
 		"r.awaitAll = c.held &&", "r.awaitAll = false &&",
 		test(redlock, "TestRelease_RecountsVotesAfterRestart")},

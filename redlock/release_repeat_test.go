@@ -1,0 +1,94 @@
+package redlock_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/redlock"
+)
+
+// lostReply executes a call and loses its reply, in a way that makes the client repeat it.
+var lostReply = locktest.Fault{DropReply: true, AllowRetry: true}
+
+// releaseTwice releases l. The masters execute the release without a reply, and meanwhile runs before its repetition.
+func releaseTwice(t *testing.T, holder *locktest.Client, l *redlock.Lease, meanwhile func()) error {
+	t.Helper()
+	for _, link := range holder.Links {
+		link.Inject(locktest.Only(node.Release, afterFirstRelease(lostReply, locktest.Fault{})))
+	}
+	released := make(chan error)
+	go func() { released <- l.Release(t.Context()) }()
+	time.Sleep(locktest.NodeTimeout / 2)
+	meanwhile()
+	return <-released
+}
+
+// The repetition finds no lock because the first release has removed it.
+func TestRelease_RepetitionProvesNoLoss(t *testing.T) {
+	for _, masters := range []int{1, 2, 3} {
+		locktest.RunMainKinds(t, masters, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			holder := cl.Client()
+			err := releaseTwice(t, holder, locktest.Acquire(t, newLock(holder.Client)), func() {})
+			locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
+		})
+	}
+}
+
+// The former process has executed the release, and has then granted the lock to the next caller.
+func TestRelease_RepetitionTakesNoSuccessorForRival(t *testing.T) {
+	for _, stays := range []bool{false, true} {
+		t.Run(fmt.Sprint("successor stays: ", stays), func(t *testing.T) {
+			runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, newNext locktest.Factory) {
+				holder := cl.Client()
+				err := releaseTwice(t, holder, locktest.Acquire(t, newLock(holder.Client)), func() {
+					if next := locktest.Acquire(t, newNext(cl.Client().Client)); !stays {
+						locktest.Release(t, next)
+					}
+					restartAll(cl, "with data")
+				})
+				locktest.WantErr(t, err, redlock.ErrNoQuorum, locktest.Not(redlock.ErrLeaseLost))
+			})
+		})
+	}
+}
+
+// Without a successor, the counter still has the holder's own token, however recent that is.
+func TestRelease_RepetitionSucceedsWithOwnToken(t *testing.T) {
+	runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, _ locktest.Factory) {
+		holder := cl.Client()
+		l := locktest.Acquire(t, newLock(holder.Client))
+		locktest.WantErr(t, releaseTwice(t, holder, l, func() { restartAll(cl, "with data") }), nil)
+	})
+}
+
+// A release in doubt excuses a refusal only in the grace period, and one that was never sent excuses none.
+func TestRelease_RepetitionReportsRival(t *testing.T) {
+	for name, tt := range map[string]struct {
+		first   node.Vote
+		inGrace bool
+	}{
+		"in doubt, after the grace period": {node.Unanswered(locktest.ErrReplyLost), false},
+		"unsent, in the grace period":      {node.NotSent(locktest.ErrReplyLost), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory) {
+				holder := cl.Client()
+				l := locktest.Acquire(t, newLock(holder.Client))
+				holder.Inject(locktest.Disconnect)
+				restartAll(cl, "empty")
+				locktest.Acquire(t, newRival(cl.Client().Client))
+				if tt.inGrace {
+					restartAll(cl, "with data")
+				}
+				time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
+				for _, link := range holder.Links {
+					link.Inject(afterFirstRelease(locktest.Fault{Vote: &tt.first, AllowRetry: true}, locktest.Fault{}))
+				}
+				locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+			})
+		})
+	}
+}

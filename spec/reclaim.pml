@@ -8,7 +8,7 @@
 #include "common.pml"
 
 /* The values of WITHOUT. Each rule is explained where it applies. */
-mtype = { GRACE, RESTORE, EXTEND, UNDRAWN, HIGHER, MARK, GRANTOR, ASK }
+mtype = { GRACE, RESTORE, EXTEND, UNDRAWN, HIGHER, MARK, GRANTOR, ASK, DOUBT }
 
 /* The values of KINDS. With READERS, the first two clients are readers, and the third is a writer. */
 mtype = { EXCLUSIVE, READERS }
@@ -41,6 +41,7 @@ byte tokens[CLIENTS];
 byte holders;    /* the clients whose lease is valid */
 byte absent;     /* the holders that have not logged in to this process */
 byte displaced;  /* the holders whose lock a rival has had */
+byte repeating;  /* the former holders whose release was executed, but who have not received its reply */
 
 /* ---- The master ---- */
 
@@ -68,7 +69,7 @@ active proctype master() {
 	do
 	:: atomic { losses < LOSSES && (MAY_ERASE_RIVAL || RIVAL_IS_SAVED) -> restart() }
 	:: d_step { file.locks = data.locks; file.counter = data.counter; printf("the master saves its file\n") }
-	:: d_step { inGrace && (absent == EMPTY || FAULT != NONE) -> inGrace = false; printf("the grace period ends\n") }
+	:: d_step { inGrace && ((absent | repeating) == EMPTY || FAULT != NONE) -> inGrace = false; printf("the grace period ends\n") }
 	od
 }
 
@@ -147,12 +148,31 @@ inline releaseLate() {
 	endLease()
 }
 
+/*
+ * Rule DOUBT: in the grace period, the repetition of an unanswered release proves no loss. The former process may have
+ * executed the release, and then granted the lock to a successor. The model leaves out a release that has not arrived: it
+ * can then hide a rival from before the restart, as docs/guarantees.md says.
+ */
+inline repeatRelease() {
+	printf("client %d repeats its release\n", ID);
+	if
+	:: inGrace && !RULE(DOUBT) && !HAS(data.locks, ID) && !WOULD_RESTORE ->
+		printf("VIOLATION: a successor is taken for a rival\n"); assert(false)
+	:: else
+	fi;
+	REMOVE(repeating, ID); REMOVE(data.locks, ID)
+}
+
 active [CLIENTS] proctype client() {
 	do
 	:: d_step { tokens[ID] == 0 && !inGrace && (data.locks & RIVALS(ID)) == EMPTY -> acquire() }
 	:: d_step { HAS(absent, ID) -> reclaim() }
 	:: d_step { HAS(absent, ID) -> releaseLate() }
 	:: d_step { HAS(holders, ID) -> endLease(); printf("client %d's lease ends\n", ID) }
+	:: d_step { HAS(holders & ~absent, ID) ->
+		endLease(); ADD(repeating, ID); printf("client %d releases, and the reply is lost\n", ID)
+	}
+	:: d_step { HAS(repeating, ID) -> repeatRelease() }
 	:: d_step { HAS(outdated, ID) ->
 		REMOVE(outdated, ID); REMOVE(data.locks, ID); printf("client %d's outdated lock expires\n", ID)
 	}

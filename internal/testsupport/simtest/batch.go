@@ -89,8 +89,11 @@ func (b *batch) send() {
 		b.outbound += b.skewedDelay(8, 2*p.timeout())
 	}
 	switch {
-	case p.faultEnd(now, b.client, b.node, Cut, Kill) > 0, b.fault == requestLost:
+	case p.faultEnd(now, b.client, b.node, Kill) > 0, p.losesRequests(now, b.client, b.node), b.fault == requestLost:
 		b.replyAt(b.deadline, errTimeout)
+	case p.faultEnd(now, b.client, b.node, Cut) > 0:
+		b.fault = replyLost
+		time.AfterFunc(drift.TimerDelay(b.outbound), b.awaitTurn)
 	case b.fault == lateDelivery:
 		time.AfterFunc(p.timeout()+b.skewedDelay(9, maxDelay-p.timeout()), func() { b.execute(b.calls) })
 		b.replyAt(b.deadline, errTimeout)

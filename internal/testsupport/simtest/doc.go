@@ -8,7 +8,7 @@
 //
 // Clients are built as in production, so those with one or two guarded masters check them while idle. Half of the plans
 // also use the roster, and one in 40 overloads its masters. One in 5 reclaims locks from restarted masters, and half of
-// those cut holders off across the restart.
+// those cut holders off across the restart and end with a switchover.
 //
 //	make sim SEEDS=20000    # new schedules, a fifth of each kind
 //	make sim SIMFLAGS=-all  # continue after a failing schedule

@@ -13,6 +13,7 @@ type Fault struct {
 	Client  int  // for Cut to Kill; -1: all clients
 	Flush   bool // for Wipe: the master loses its data but keeps running
 	Partial bool // for Wipe: the restart record survives, as with a stale snapshot
+	OneWay  bool // for Cut: requests still arrive, and only replies are lost
 	// Behind is how far the clock of a wiped host lags until it is synchronized, shortly after the restart.
 	Behind time.Duration
 }
@@ -49,6 +50,11 @@ func (p *Plan) faultEnd(at time.Duration, client, node int, kinds ...FaultKind) 
 		}
 	}
 	return end
+}
+
+// losesRequests reports whether a cut keeps the client's requests from reaching the master.
+func (p *Plan) losesRequests(at time.Duration, client, node int) bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == Cut && !f.OneWay && f.affects(at, client, node) })
 }
 
 func (p *Plan) quorum() int { return p.Nodes/2 + 1 }

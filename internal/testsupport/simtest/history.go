@@ -71,8 +71,9 @@ type acquisition struct {
 	handover *handover // set once it is detached
 	resumes  *handover // set if the call is Resume
 
-	rival    *acquisition // has got the lock while this holder was late; see isLate
-	answered bool         // a master has answered its release
+	rival         *acquisition // has got the lock while this holder was late; see isLate
+	answered      bool         // a master has answered its release
+	openQuestions int          // of its release; see checkTold
 
 	forced      bool // violates assumption 6
 	unprotected bool // a wiped master may grant the lock again; see markUnprotected

@@ -33,6 +33,25 @@ func (g *generator) planLateHolders(p *Plan) {
 		}
 		at += g.upTo(10 * time.Second)
 	}
+	g.addSwitchover(p, at+5*time.Second)
+}
+
+// addSwitchover replaces some of the masters within a node timeout, and keeps their data. Just before that, they execute
+// a release whose reply is lost, and another caller gets the lock. The release is thus repeated on the new process.
+func (g *generator) addSwitchover(p *Plan, at time.Duration) {
+	const hold, cut = 200 * ms, defaultNodeTimeout * 4 / 5
+	clients := g.Perm(len(p.Clients))
+	holder, successor := clients[0], clients[1]
+	for _, client := range clients[:2] {
+		g.addCaller(p, client, at-2*node.GracePeriod, ms) // so that it knows the former process
+	}
+	g.addCaller(p, holder, at-cut-hold, hold)
+	g.addCaller(p, successor, at-g.upTo(cut), g.upTo(cut))
+	for _, master := range g.Perm(p.Nodes)[:1+g.IntN(p.Nodes)] {
+		p.Faults = append(p.Faults,
+			Fault{At: at - cut, For: cut, Kind: Cut, OneWay: true, Client: holder, Node: master},
+			Fault{At: at, For: g.upTo(5 * ms), Kind: Stop, Node: master})
+	}
 }
 
 // addLateHolder makes a client take a lock before a restart, and cuts it off from some of the masters until after it. The
@@ -104,17 +123,27 @@ func (h *History) recordAnswer(holder string) {
 	}
 }
 
+// isQuestion reports whether op asks, for a late release, whether the reclaim would have been granted.
+func isQuestion(op *node.Op) bool { return op.Kind == node.Reclaim && op.TTL == 0 }
+
+// recordQuestions adds n to the holder's open questions.
+func (h *History) recordQuestions(holder string, n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.byHolder[holder].openQuestions += n
+}
+
 // checkTold checks what a holder knows once its release has returned err: it has been told of any rival if a master has
 // answered, and of no loss if it has reached every new process in time. The caller holds mu.
 //
-// A later restart can erase the rival's token: the limit "A reclaim can hide an earlier loss". A fault during the release
-// can leave it without a vote on its reclaim, so that it must report a loss.
+// A later restart can erase the rival's token: the limit "A reclaim can hide an earlier loss". A release must report a loss
+// if its question stays open: it gets no vote, or only meets the tombstone that the release has left for a reclaim in doubt.
 func (h *History) checkTold(a *acquisition, err error) {
 	switch told := errors.Is(err, redlock.ErrLeaseLost); {
 	case !h.plan.Reclaim, errors.Is(err, redlock.ErrClosed):
 	case !told && a.rival != nil && a.answered && !h.faultSince(a.rival.called, Stop, Wipe):
 		h.violatef("hidden rival: %v has had %v, and the release of %v returns %v", a.rival, a.rival.lock, a, err)
-	case told && h.now() < a.expires && !h.mayLoseToRestart(a) && !h.faultSince(a.ended, Stop, Wipe, Cut):
+	case told && h.now() < a.expires && !h.mayLoseToRestart(a) && a.openQuestions == 0:
 		h.violatef("false loss: %v has reached the masters in time, and its release of %v returns %v", a, a.lock, err)
 	}
 }

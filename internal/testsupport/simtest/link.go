@@ -39,6 +39,9 @@ func (l *link) String() string { return l.conn.String() }
 
 // Put queues the call, or fails it if the master is known to be unreachable.
 func (l *link) Put(c *node.Call) {
+	if isQuestion(c.Op) {
+		l.net.history.recordQuestions(c.Op.Holder, 1)
+	}
 	l.mu.Lock()
 	cause := l.sendErr()
 	if cause == nil && l.awaitsRedial() {

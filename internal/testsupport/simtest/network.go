@@ -57,13 +57,15 @@ func newNetwork(p *Plan, history *History) *network {
 	return n
 }
 
-// deliverVote completes a call and records whether a release was answered.
+// deliverVote completes a call and records whether a release or its question was answered.
 func (n *network) deliverVote(c *node.Call, v node.Vote) {
 	switch {
+	case isQuestion(c.Op) && v.Verdict != node.Unknown && v.Reason != node.Tombstoned:
+		n.history.recordQuestions(c.Op.Holder, -1)
 	case c.Op.Kind != node.Release:
 	case v.Verdict == node.Unknown:
 		n.history.missedRelease.Store(c.Op.Holder, true)
-	case v.Verdict == node.Refused || n.plan.Nodes == 1: // one of two masters may never have lost the lock
+	default:
 		n.history.recordAnswer(c.Op.Holder)
 	}
 	c.Answer(v)

@@ -154,5 +154,8 @@ func (f Fault) String() string {
 	if f.Partial {
 		what += " except for its record"
 	}
+	if f.OneWay {
+		what += " from replies"
+	}
 	return fmt.Sprintf("%s %s for %v", who, what, f.For)
 }

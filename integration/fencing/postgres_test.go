@@ -23,6 +23,10 @@ func TestPostgreSQL(t *testing.T) {
 		"GORM fails without a panic if it cannot prepare":        unpreparedByGORM,
 		"a role need not create tables":                          restrictedRole,
 		"the last piece is sold once":                            lastPiece,
+		"a role's timeout ends a frozen transaction":             roleTimeout,
+		"stripes: a stale transfer is rejected":                  staleTransfer,
+		"stripes: a stale statement is rejected":                 staleStatement,
+		"stripes: statements see no transfer":                    statementsAmongTransfers,
 		"a refused commit is classified":                         refusedCommit,
 		"lib/pq: a refused commit is classified":                 withLibPQ(refusedCommit),
 		"lib/pq: a context that ends prevents the commit":        withLibPQ(contextEndsBeforeCommit),
@@ -55,5 +59,28 @@ func impossibleName(t *testing.T, d database) {
 		if err := s.guard.Check(t.Context(), name, 1); err == nil || errors.Is(err, fencing.ErrStale) {
 			t.Errorf("Check(%.10q): %v", name, err)
 		}
+	}
+}
+
+// The command is that of docs/fencing.md. It must spare the sessions of other roles.
+func roleTimeout(t *testing.T, d database) {
+	dsn := d.fresh(t)
+	other := d.newStoreAt(t, dsn)
+	_, schema, _ := strings.Cut(dsn, "search_path=")
+	mustExec(t, other.db, "CREATE ROLE billing LOGIN; GRANT USAGE ON SCHEMA "+schema+" TO billing; "+
+		"GRANT ALL ON fencing_tokens, writes, writes_id_seq TO billing")
+	mustExec(t, other.db, `
+		ALTER ROLE billing SET idle_in_transaction_session_timeout = '10s';
+	`)
+	idle := begin(t, d.openStore(t, dsn).db)
+	err := d.openStore(t, dsn+" user=billing").guard.TxAll(t.Context(), []string{"a"}, 33, func(tx *sql.Tx) error {
+		return errors.Join(put("a", "33")(tx), other.guard.Tx(t.Context(), "a", 34, put("a", "34")))
+	})
+	if err == nil {
+		t.Error("33 was told that it has written")
+	}
+	other.wantWritten(t, "a", "34")
+	if err := idle.Commit(); err != nil {
+		t.Errorf("the transaction of another role: %v", err)
 	}
 }

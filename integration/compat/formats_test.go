@@ -65,7 +65,7 @@ func TestFormats_StillOpen(t *testing.T) {
 }
 
 // TestUpgrading_ClearsQuarantineOfHours causes such a quarantine with the last format that can, and runs the commands
-// of the procedure that docs/upgrading.md links to.
+// of the procedure that the changelog's table of checks leads to.
 func TestUpgrading_ClearsQuarantineOfHours(t *testing.T) {
 	const release = "55f0acc"
 	trees := formatTrees(t)

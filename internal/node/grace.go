@@ -11,7 +11,7 @@ const GracePeriod = time.Second
 
 // ErrGracePeriod means that an acquire was not sent because of the [GracePeriod]. It indicates no failure of the node.
 var ErrGracePeriod = errors.New("the server is new or has restarted, so acquires wait about 1s " +
-	"(4.5s behind Sentinel) for holders to reclaim their locks")
+	"(possibly longer behind Sentinel) for holders to reclaim their locks")
 
 // GraceKey returns the key of the grace period.
 func (g *RestartGuard) GraceKey() string { return g.siblingKey("grace") }

@@ -42,7 +42,7 @@ func (n *Node) Drop() {
 }
 
 // Start undoes [Node.Stop] and [Node.Drop]. As with real servers, a waiter notices that at its next attempt, by default
-// within about a second.
+// within about a second. With the restart guard, a stopped master is first quarantined, which can take over a minute.
 func (n *Node) Start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

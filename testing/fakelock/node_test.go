@@ -183,6 +183,24 @@ func TestNode_StartUnblocksWaiter(t *testing.T) {
 	})
 }
 
+func TestNode_StartLeadsToQuarantineWithGuard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithRestartGuard(true)))
+		for i := range 3 {
+			fake.Node(i).Stop()
+			fake.Node(i).Start()
+		}
+		d := elapsed(func() {
+			if err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error { return nil }); err != nil {
+				t.Error(err)
+			}
+		})
+		if d < time.Minute || d > time.Minute+5*time.Second {
+			t.Errorf("waited %v, want about the default of WithMaxTTL", d)
+		}
+	})
+}
+
 func TestNode_GuardedMastersVoteUntilWiped(t *testing.T) {
 	for nodes, prefix := range map[int]string{1: "lock", 2: "", 3: "{shop}:", 5: "a:b"} {
 		synctest.Test(t, func(t *testing.T) {

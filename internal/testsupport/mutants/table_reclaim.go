@@ -149,7 +149,7 @@ var reclaimMutants = []mutant{
 		" && c.mayReclaim(ctx, r)", "",
 		test(redlock, "TestRelease_ReportsRivalAfterRestart")},
 	{"late release: a reclaim hides a rival on two masters, in simulation", quorum + "reclaim.go",
-		"call.Op.Known = p", "call.Op.Known = p; if len(c.states) == 2 { call.Op.Kind = node.Repair }", lateHolders},
+		"call.Op.Known = p", "call.Op.Known = p; if len(c.states) == 2 { call.Op.Known = &node.Process{Started: p.Started.Add(time.Hour)} }", lateHolders},
 	{"late release: a restart explains another holder", quorum + "release_restart.go",
 		"v.Reason == node.Missing &&", "v.Verdict == node.Refused &&",
 		test(redlock, "TestRelease_ReportsHolderWithoutToken")},

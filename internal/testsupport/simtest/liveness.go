@@ -61,7 +61,7 @@ func (h *History) checkOrder(a *acquisition) {
 		case !o.lock.sharesKeys(a.lock) || !o.lock.isFIFO():
 		case o.queuedBehind(a) && o.lock.Permits > a.lock.Permits:
 			// Its limit may have room for both (I2), and either call may return first.
-		case o.isHeld():
+		case o.isHeld() && !h.isLate(o): // a late holder may have lost its permit in the restart
 			taken++
 		case o.isWaiting() && a.queuedBehind(o) && h.plan.keptQuorum(o.client, o.called-h.plan.timeout(), h.now()):
 			ahead++

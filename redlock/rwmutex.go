@@ -11,7 +11,7 @@ import (
 //
 // It is always fair. New readers queue behind a waiting writer, which acquires the lock once the earlier readers are
 // done. The readers queued before the next writer are then admitted together. A stuck reader and a waiting writer thus
-// block everyone. A read lease cannot be fenced: a paused reader can overlap the writer, even if it also holds a mutex.
+// block everyone. A read lease cannot be fenced: a paused reader can write beside the writer, even under a fenced mutex.
 //
 // It is not reentrant: a recursive read lock can deadlock behind a waiting writer. A read lock cannot be upgraded (see
 // [ErrWouldDeadlock]), but a write lock can be downgraded with [RWMutex.Downgrade].

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 )
 
 func TestSQLGuard_TxReportsFailedCommit(t *testing.T) {
@@ -33,38 +34,22 @@ func TestSQLGuard_TxReportsFailedCommit(t *testing.T) {
 	}
 }
 
-// lateContext calls late once, just after it has reported that it is not done.
-type lateContext struct {
-	context.Context
-	late chan func()
-}
-
-func (c lateContext) Err() error {
-	err := c.Context.Err()
-	select {
-	case late := <-c.late:
-		late()
-	default:
-	}
-	return err
-}
-
 // On cancellation, database/sql rolls back and Commit reports only ErrTxDone. No commit has been sent.
 func TestSQLGuard_TxReportsCancellation(t *testing.T) {
-	for name, end := range map[string]func(ctx lateContext, cancel func()){
-		"in the function": func(_ lateContext, cancel func()) { cancel() },
-		"just before the commit": func(ctx lateContext, cancel func()) {
-			ctx.late <- func() {
+	for name, end := range map[string]func(ctx *locktest.HookedContext, cancel func()){
+		"in the function": func(_ *locktest.HookedContext, cancel func()) { cancel() },
+		"just before the commit": func(ctx *locktest.HookedContext, cancel func()) {
+			ctx.AfterNextErr(func() {
 				cancel()
 				synctest.Wait() // for the rollback
-			}
+			})
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := &fakeDB{echo: true}
 			parent, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			ctx := lateContext{parent, make(chan func(), 1)}
+			ctx := &locktest.HookedContext{Context: parent}
 			err := fencing.NewSQLGuard(d.open(t), fencing.PostgreSQL).Tx(ctx, "a", 7, func(*sql.Tx) error {
 				end(ctx, cancel)
 				return nil

@@ -69,9 +69,11 @@ func TestRelease_RepetitionReportsRival(t *testing.T) {
 	for name, tt := range map[string]struct {
 		first   node.Vote
 		inGrace bool
+		want    error
 	}{
-		"in doubt, after the grace period": {node.Unanswered(locktest.ErrReplyLost), false},
-		"unsent, in the grace period":      {node.NotSent(locktest.ErrReplyLost), true},
+		"in doubt, after the grace period": {node.Unanswered(locktest.ErrReplyLost), false, redlock.ErrLeaseLost},
+		"unsent, in the grace period":      {node.NotSent(locktest.ErrReplyLost), true, redlock.ErrLeaseLost},
+		"in doubt, in the grace period":    {node.Unanswered(locktest.ErrReplyLost), true, redlock.ErrNoQuorum}, // a documented limit
 	} {
 		t.Run(name, func(t *testing.T) {
 			runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory) {
@@ -87,7 +89,7 @@ func TestRelease_RepetitionReportsRival(t *testing.T) {
 				for _, link := range holder.Links {
 					link.Inject(afterFirstRelease(locktest.Fault{Vote: &tt.first, AllowRetry: true}, locktest.Fault{}))
 				}
-				locktest.WantErr(t, l.Release(t.Context()), redlock.ErrLeaseLost)
+				locktest.WantErr(t, l.Release(t.Context()), tt.want)
 			})
 		})
 	}

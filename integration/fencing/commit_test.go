@@ -20,6 +20,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 )
 
 // commitCalls has the methods that commit a transaction. Each checks token 33 under a name, and calls fn if it takes one.
@@ -54,30 +55,16 @@ func (s store) checkOutcome(t *testing.T, name string, err error) (committed boo
 	return committed
 }
 
-// hookedContext calls afterErr once, between its first Err and the caller's next step.
-type hookedContext struct {
-	context.Context
-	afterErr atomic.Pointer[context.CancelFunc]
-}
-
-func (c *hookedContext) Err() error {
-	err := c.Context.Err()
-	if f := c.afterErr.Swap(nil); f != nil {
-		(*f)()
-	}
-	return err
-}
-
 func contextEndsBeforeCommit(t *testing.T, d database) {
 	s := d.newStore(t)
 	for _, call := range []string{"Tx", "TxAll"} {
 		for _, atLastMoment := range []bool{false, true} {
 			parent, cancel := context.WithCancel(t.Context())
-			ctx, name := &hookedContext{Context: parent}, fmt.Sprint(call, ", at the last moment: ", atLastMoment)
+			ctx, name := &locktest.HookedContext{Context: parent}, fmt.Sprint(call, ", at the last moment: ", atLastMoment)
 			err := commitCalls[call](ctx, s.guard, name, func(tx *sql.Tx) error {
 				err := put(name, "33")(tx)
 				if atLastMoment {
-					ctx.afterErr.Store(&cancel)
+					ctx.AfterNextErr(cancel)
 				} else {
 					cancel()
 				}

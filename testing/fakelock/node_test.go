@@ -162,6 +162,16 @@ func TestNode_RejectsInvalidArguments(t *testing.T) {
 	}
 }
 
+// timeToLock returns how long Do takes on a free mutex.
+func timeToLock(t *testing.T, fake *fakelock.Fake) time.Duration {
+	t.Helper()
+	return elapsed(func() {
+		if err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error { return nil }); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestNode_StartUnblocksWaiter(t *testing.T) {
 	runSynctest(t, func(t *testing.T, fake *fakelock.Fake) {
 		for i := range 3 {
@@ -172,12 +182,7 @@ func TestNode_StartUnblocksWaiter(t *testing.T) {
 				fake.Node(i).Start()
 			}
 		})
-		d := elapsed(func() {
-			if err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error { return nil }); err != nil {
-				t.Error(err)
-			}
-		})
-		if d < time.Minute || d > time.Minute+10*time.Second {
+		if d := timeToLock(t, fake); d < time.Minute || d > time.Minute+10*time.Second {
 			t.Errorf("waited %v", d)
 		}
 	})
@@ -190,12 +195,7 @@ func TestNode_StartLeadsToQuarantineWithGuard(t *testing.T) {
 			fake.Node(i).Stop()
 			fake.Node(i).Start()
 		}
-		d := elapsed(func() {
-			if err := redlock.Do(t.Context(), fake.Client().Mutex("x"), func(context.Context) error { return nil }); err != nil {
-				t.Error(err)
-			}
-		})
-		if d < time.Minute || d > time.Minute+5*time.Second {
+		if d := timeToLock(t, fake); d < time.Minute || d > time.Minute+5*time.Second {
 			t.Errorf("waited %v, want about the default of WithMaxTTL", d)
 		}
 	})

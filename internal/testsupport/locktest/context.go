@@ -2,6 +2,7 @@ package locktest
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,4 +34,22 @@ func WantCanceledAfter(ctx context.Context, t *testing.T, clock *FakeClock, d ti
 		t.Fatal("not canceled at the deadline")
 	}
 	WantErr(t, context.Cause(ctx), redlock.ErrLeaseLost)
+}
+
+// A HookedContext lets a test act between a caller's check of the context and its next step.
+type HookedContext struct {
+	context.Context
+	hook atomic.Pointer[func()]
+}
+
+// AfterNextErr makes the next call of Err run f, once it has read its result.
+func (c *HookedContext) AfterNextErr(f func()) { c.hook.Store(&f) }
+
+// Err implements [context.Context].
+func (c *HookedContext) Err() error {
+	err := c.Context.Err()
+	if f := c.hook.Swap(nil); f != nil {
+		(*f)()
+	}
+	return err
 }

@@ -199,17 +199,25 @@ func MustAcquire(t *testing.T, l redlock.Locker) *redlock.Lease {
 	return lease
 }
 
-// HoldLock starts redlock run with args and returns once it holds the lock. Calling end releases it.
-func HoldLock(t *testing.T, nodes []string, args ...string) (end func()) {
+// StartHolding starts redlock run with args and returns once it holds the lock. Calling resume makes its command run the
+// shell code in then, and exit.
+func StartHolding(t *testing.T, nodes []string, then string, args ...string) (r *Process, resume func()) {
 	t.Helper()
 	held, touch := TempPath(t, "held")
 	on, goOn := TempPath(t, "on")
 	args = append([]string{"run", "--wait", "0"}, args...)
-	r := Start(t, nodes, append(args, "--", "sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done")...)
+	r = Start(t, nodes, append(args, "--", "sh", "-c", "touch "+touch+"; until [ -e "+goOn+" ]; do sleep 0.02; done; "+then)...)
 	redistest.Eventually(t, "the command runs: "+strings.Join(args, " "), Exists(held))
+	return r, func() { WriteFile(t, on, "", 0o600) }
+}
+
+// HoldLock starts redlock run with args and returns once it holds the lock. Calling end releases it.
+func HoldLock(t *testing.T, nodes []string, args ...string) (end func()) {
+	t.Helper()
+	r, resume := StartHolding(t, nodes, "", args...)
 	return func() {
 		t.Helper()
-		WriteFile(t, on, "", 0o600)
+		resume()
 		r.Expect(0, 0, "")
 	}
 }

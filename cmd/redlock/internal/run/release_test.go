@@ -28,13 +28,9 @@ func TestRun_ReportsResultOfRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 1)
-			started, quotedStarted := clitest.TempPath(t, "started")
-			finish, quotedFinish := clitest.TempPath(t, "finish")
-			r := clitest.Start(t, redistest.URLs(servers), "run", "--ttl", "1h", "job", "--", "sh", "-c",
-				"touch "+quotedStarted+"; until [ -e "+quotedFinish+" ]; do sleep 0.02; done; "+tt.exit)
-			redistest.Eventually(t, "the command runs", clitest.Exists(started))
+			r, resume := clitest.StartHolding(t, redistest.URLs(servers), tt.exit, "--ttl", "1h", "job")
 			tt.fault(servers[0])
-			clitest.WriteFile(t, finish, "", 0o600)
+			resume()
 			r.ExpectText(tt.code, tt.message)
 		})
 	}

@@ -16,19 +16,21 @@ func TestRun_ReportsResultOfRelease(t *testing.T) {
 	takeOver := func(s *redistest.Server) { s.DB.Set(t.Context(), "lock:job", "rival", 0) }
 	for name, tt := range map[string]struct {
 		fault   func(*redistest.Server)
+		flags   []string
 		exit    string
 		code    int
 		message string
 	}{
-		"loss after success":   {takeOver, "exit 0", cli.ExitLeaseLost, "lease lost"},
-		"loss after failure":   {takeOver, "exit 3", 3, "lease lost"},
-		"loss after a signal":  {takeOver, "kill -TERM $$", 143, "lease lost"},
-		"outage after success": {(*redistest.Server).Kill, "exit 0", 0, "no quorum"},
+		"loss after success":     {takeOver, nil, "exit 0", cli.ExitLeaseLost, "lease lost"},
+		"loss with --kill-after": {takeOver, []string{"--kill-after", "1m"}, "exit 0", cli.ExitLeaseLost, "lease lost"},
+		"loss after failure":     {takeOver, nil, "exit 3", 3, "lease lost"},
+		"loss after a signal":    {takeOver, nil, "kill -TERM $$", 143, "lease lost"},
+		"outage after success":   {(*redistest.Server).Kill, nil, "exit 0", 0, "no quorum"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.Start(t, 1)
-			r, resume := clitest.StartHolding(t, redistest.URLs(servers), tt.exit, "--ttl", "1h", "job")
+			r, resume := clitest.StartHolding(t, redistest.URLs(servers), tt.exit, append(tt.flags, "--ttl", "1h", "job")...)
 			tt.fault(servers[0])
 			resume()
 			r.ExpectText(tt.code, tt.message)

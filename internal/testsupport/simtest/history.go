@@ -44,6 +44,8 @@ type History struct {
 	copies        map[placement]bool        // every copy that was sent to a master
 	skippedCopies int                       // see SkippedCopies
 	missedRelease sync.Map                  // set of holders whose release failed on some master
+
+	reclaimInDoubt map[placement]bool // a reclaim was sent there, and got no reply
 }
 
 // An acquisition is the observed state of one task. Times count from the start of the run; zero means not yet.

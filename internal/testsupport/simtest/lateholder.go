@@ -126,11 +126,25 @@ func (h *History) recordAnswer(holder string) {
 // isQuestion reports whether op asks, for a late release, whether the reclaim would have been granted.
 func isQuestion(op *node.Op) bool { return op.Kind == node.Reclaim && op.TTL == 0 }
 
-// recordQuestions adds n to the holder's open questions.
-func (h *History) recordQuestions(holder string, n int) {
+// recordQuestion records that the holder's release has asked a question, which is open until it gets an answer.
+func (h *History) recordQuestion(holder string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.byHolder[holder].openQuestions += n
+	h.byHolder[holder].openQuestions++
+}
+
+// recordReclaimVote records the vote on a reclaim or a question. After a reclaim in doubt, the release must leave a
+// tombstone on that master, so only then is a tombstone no answer.
+func (h *History) recordReclaimVote(c *node.Call, v node.Vote) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch at := (placement{c.Node, c.Op.Holder}); {
+	case !isQuestion(c.Op):
+		h.reclaimInDoubt[at] = h.reclaimInDoubt[at] || v.Delivery == node.InDoubt
+	case v.Verdict == node.Unknown, v.Reason == node.Tombstoned && h.reclaimInDoubt[at]:
+	default:
+		h.byHolder[c.Op.Holder].openQuestions--
+	}
 }
 
 // checkTold checks what a holder knows once its release has returned err: it has been told of any rival if a master has

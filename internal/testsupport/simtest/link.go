@@ -40,7 +40,7 @@ func (l *link) String() string { return l.conn.String() }
 // Put queues the call, or fails it if the master is known to be unreachable.
 func (l *link) Put(c *node.Call) {
 	if isQuestion(c.Op) {
-		l.net.history.recordQuestions(c.Op.Holder, 1)
+		l.net.history.recordQuestion(c.Op.Holder)
 	}
 	l.mu.Lock()
 	cause := l.sendErr()

@@ -57,11 +57,11 @@ func newNetwork(p *Plan, history *History) *network {
 	return n
 }
 
-// deliverVote completes a call and records whether a release or its question was answered.
+// deliverVote completes a call and records whether a release, its question or a reclaim was answered.
 func (n *network) deliverVote(c *node.Call, v node.Vote) {
 	switch {
-	case isQuestion(c.Op) && v.Verdict != node.Unknown && v.Reason != node.Tombstoned:
-		n.history.recordQuestions(c.Op.Holder, -1)
+	case c.Op.Kind == node.Reclaim:
+		n.history.recordReclaimVote(c, v)
 	case c.Op.Kind != node.Release:
 	case v.Verdict == node.Unknown:
 		n.history.missedRelease.Store(c.Op.Holder, true)

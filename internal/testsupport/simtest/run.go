@@ -59,6 +59,7 @@ func newHistory(p *Plan) *History {
 		failedAt: map[route]time.Duration{}, lostQuorum: map[int]time.Duration{}, orphanExpiry: make([]time.Duration, p.Nodes),
 		hasVoted: make([]bool, p.Nodes), copies: map[placement]bool{}, closeTimedOut: make([]bool, len(p.Clients)),
 		fallbacks: map[quarantineID]fallback{}, store: store{guard: fencing.NewMemoryGuard(), counters: map[register]int{}},
+		reclaimInDoubt: map[placement]bool{},
 	}
 	h.net = newNetwork(p, h)
 	return h

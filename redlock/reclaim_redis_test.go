@@ -137,10 +137,15 @@ func oneOfEach(c *redlock.Client, prefix string) []redlock.Locker {
 // The server's clock stands still, so it stays young. A start script may flush it, but a test has set a key before.
 func TestGracePeriod_IsNotRepeatedAfterFlush(t *testing.T) {
 	t.Parallel()
-	s, _ := redistest.StartStill(t, time.Now())
-	for _, want := range []time.Duration{node.GracePeriod, 0, 0} {
-		s.DB.FlushAll(t.Context())
-		wantStoredGracePeriod(t, s, want)
+	for _, flush := range []string{"FLUSHALL", "FLUSHDB"} {
+		t.Run(flush, func(t *testing.T) {
+			t.Parallel()
+			s, _ := redistest.StartStill(t, time.Now())
+			for _, want := range []time.Duration{node.GracePeriod, 0, 0} {
+				locktest.WantErr(t, s.DB.Do(t.Context(), flush).Err(), nil)
+				wantStoredGracePeriod(t, s, want)
+			}
+		})
 	}
 }
 

@@ -64,6 +64,25 @@ func TestRelease_RepetitionSucceedsWithOwnToken(t *testing.T) {
 	})
 }
 
+// releaseAfterRival cuts a holder off while the masters restart empty and a rival takes its lock. It then calls
+// beforeRelease, and returns the result of the holder's release, which fails with the vote first and is repeated.
+func releaseAfterRival(
+	t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory, first node.Vote, beforeRelease func(),
+) error {
+	t.Helper()
+	holder := cl.Client()
+	l := locktest.Acquire(t, newLock(holder.Client))
+	holder.Inject(locktest.Disconnect)
+	restartAll(cl, "empty")
+	locktest.Acquire(t, newRival(cl.Client().Client))
+	beforeRelease()
+	time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
+	for _, link := range holder.Links {
+		link.Inject(afterFirstRelease(locktest.Fault{Vote: &first, AllowRetry: true}, locktest.Fault{}))
+	}
+	return l.Release(t.Context())
+}
+
 // A release in doubt excuses a refusal only in the grace period, and one that was never sent excuses none.
 func TestRelease_RepetitionReportsRival(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -77,20 +96,29 @@ func TestRelease_RepetitionReportsRival(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runEachPair(t, func(t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory) {
-				holder := cl.Client()
-				l := locktest.Acquire(t, newLock(holder.Client))
-				holder.Inject(locktest.Disconnect)
-				restartAll(cl, "empty")
-				locktest.Acquire(t, newRival(cl.Client().Client))
-				if tt.inGrace {
-					restartAll(cl, "with data")
-				}
-				time.Sleep(heartbeat / 2) // so that no heartbeat coincides with the release
-				for _, link := range holder.Links {
-					link.Inject(afterFirstRelease(locktest.Fault{Vote: &tt.first, AllowRetry: true}, locktest.Fault{}))
-				}
-				locktest.WantErr(t, l.Release(t.Context()), tt.want)
+				err := releaseAfterRival(t, cl, newLock, newRival, tt.first, func() {
+					if tt.inGrace {
+						restartAll(cl, "with data")
+					}
+				})
+				locktest.WantErr(t, err, tt.want)
 			})
 		})
+	}
+}
+
+// Only one of two masters is in a grace period, so the other's refusal proves the loss.
+func TestRelease_RepetitionReportsRivalDespiteOtherGracePeriod(t *testing.T) {
+	for kind, pair := range rivalries() {
+		for inGrace := range 2 {
+			t.Run(fmt.Sprint(kind, "/", inGrace), func(t *testing.T) {
+				locktest.Run(t, 2, func(t *testing.T, cl *locktest.Cluster) {
+					err := releaseAfterRival(t, cl, pair[0], pair[1], node.Unanswered(locktest.ErrReplyLost), func() {
+						restarts["with data"](cl.Nodes[inGrace])
+					})
+					locktest.WantErr(t, err, redlock.ErrLeaseLost)
+				})
+			})
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package fencing_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -11,12 +10,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
-	"github.com/lib/pq"
 	"modernc.org/sqlite"
 
 	"github.com/redquorum/locks/fencing"
@@ -123,47 +117,12 @@ type faultyDialer struct {
 	cancel context.CancelFunc
 }
 
-func (d faultyDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+func (d faultyDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	return &faultyConn{Conn: conn, dialer: d}, nil
-}
-
-func (d faultyDialer) Dial(network, addr string) (net.Conn, error) {
-	return d.DialContext(context.Background(), network, addr)
-}
-
-func (d faultyDialer) DialTimeout(network, addr string, _ time.Duration) (net.Conn, error) {
-	return d.Dial(network, addr)
-}
-
-// connector returns a connector of the named driver that uses d.
-func (d faultyDialer) connector(driverName, dsn string) (driver.Connector, error) {
-	switch driverName {
-	case "pgx":
-		config, err := pgx.ParseConfig(dsn)
-		if err != nil {
-			return nil, err
-		}
-		config.DialFunc = d.DialContext
-		return stdlib.GetConnector(*config), nil
-	case "postgres":
-		c, err := pq.NewConnector(dsn)
-		if err != nil {
-			return nil, err
-		}
-		c.Dialer(d)
-		return c, nil
-	default:
-		config, err := mysql.ParseDSN(dsn)
-		if err != nil {
-			return nil, err
-		}
-		config.DialFunc, config.Logger = d.DialContext, new(mysql.NopLogger)
-		return mysql.NewConnector(config)
-	}
 }
 
 type faultyConn struct {
@@ -173,11 +132,10 @@ type faultyConn struct {
 }
 
 func (c *faultyConn) Write(p []byte) (int, error) {
-	isCommit := bytes.Contains(bytes.ToUpper(p), []byte("COMMIT"))
-	if isCommit && c.dialer.losesRequest {
+	if isCommit(p) && c.dialer.losesRequest {
 		return len(p), c.Close()
 	}
-	c.committing.Store(isCommit)
+	c.committing.Store(isCommit(p))
 	return c.Conn.Write(p)
 }
 
@@ -205,12 +163,8 @@ func faultAtCommit(t *testing.T, d database) {
 		for name, call := range commitCalls {
 			name = fmt.Sprintf("%s %+v", name, fault)
 			ctx, cancel := context.WithCancel(t.Context())
-			connector, err := faultyDialer{fault, cancel}.connector(d.driver, dsn)
-			if err != nil {
-				t.Fatal(err)
-			}
-			db := sql.OpenDB(connector)
-			err = call(ctx, fencing.NewSQLGuard(db, d.dialect), name, put(name, "33"))
+			db := d.openVia(t, dsn, faultyDialer{fault, cancel}.dial)
+			err := call(ctx, fencing.NewSQLGuard(db, d.dialect), name, put(name, "33"))
 			if committed := s.checkOutcome(t, name, err); committed == fault.losesRequest {
 				t.Errorf("%s: committed: %t, with the result %v", name, committed, err)
 			}

@@ -31,6 +31,7 @@ func TestPostgreSQL(t *testing.T) {
 		"lib/pq: a refused commit is classified":                 withLibPQ(refusedCommit),
 		"lib/pq: a context that ends prevents the commit":        withLibPQ(contextEndsBeforeCommit),
 		"lib/pq: a fault at the commit is reported truthfully":   withLibPQ(faultAtCommit),
+		"lib/pq: a repeated function pays once":                  withLibPQ(repeatedPayment),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -72,15 +73,5 @@ func roleTimeout(t *testing.T, d database) {
 	mustExec(t, other.db, `
 		ALTER ROLE billing SET idle_in_transaction_session_timeout = '10s';
 	`)
-	idle := begin(t, d.openStore(t, dsn).db)
-	err := d.openStore(t, dsn+" user=billing").guard.TxAll(t.Context(), []string{"a"}, 33, func(tx *sql.Tx) error {
-		return errors.Join(put("a", "33")(tx), other.guard.Tx(t.Context(), "a", 34, put("a", "34")))
-	})
-	if err == nil {
-		t.Error("33 was told that it has written")
-	}
-	other.wantWritten(t, "a", "34")
-	if err := idle.Commit(); err != nil {
-		t.Errorf("the transaction of another role: %v", err)
-	}
+	wantFrozenTransactionEnded(t, d.openStore(t, dsn+" user=billing"), other)
 }

@@ -23,12 +23,32 @@ func testServer(t *testing.T, d database) {
 		"a conflict is repeated or reported as one":                      conflicts,
 		"a conflict in the function is recognized":                       conflictInFunction,
 		"a fault at the commit is reported truthfully":                   faultAtCommit,
+		"a function that looks for its own write pays once":              repeatedPayment,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, d)
 		})
 	}
+}
+
+// awaitBlockedChecks returns once the server shows that n checks wait for a transaction on the guard's table in db.
+func (d database) awaitBlockedChecks(t *testing.T, db *sql.DB, n int) {
+	t.Helper()
+	query := map[fencing.Dialect]string{
+		fencing.PostgreSQL: `SELECT count(DISTINCT pid) FROM pg_locks
+			WHERE relation = 'fencing_tokens'::regclass AND pg_blocking_pids(pid) <> '{}'`,
+		// innodb_trx would show the wait itself, but is not refreshed while it is polled.
+		fencing.MySQL: `SELECT count(*) FROM information_schema.processlist
+			WHERE db = database() AND info LIKE 'INSERT INTO fencing_tokens%'`,
+	}[d.dialect]
+	redistest.Eventually(t, "the checks wait", func() bool {
+		var blocked int
+		if err := db.QueryRowContext(t.Context(), query).Scan(&blocked); err != nil {
+			t.Fatal(err)
+		}
+		return blocked == n
+	})
 }
 
 // 33 stands still inside its transaction, like a paused process.
@@ -54,6 +74,22 @@ func pausedTransaction(t *testing.T, d database) {
 		t.Error("33 was told that it has written")
 	}
 	s.wantWritten(t, "a", "34")
+}
+
+// wantFrozenTransactionEnded checks that the idle timeout of service frees its successor, and spares the transactions of other.
+func wantFrozenTransactionEnded(t *testing.T, service, other store) {
+	t.Helper()
+	idle := begin(t, other.db)
+	err := service.guard.TxAll(t.Context(), []string{"a"}, 33, func(tx *sql.Tx) error {
+		return errors.Join(put("a", "33")(tx), other.guard.Tx(t.Context(), "a", 34, put("a", "34")))
+	})
+	if err == nil {
+		t.Error("33 was told that it has written")
+	}
+	other.wantWritten(t, "a", "34")
+	if err := idle.Commit(); err != nil {
+		t.Errorf("the transaction of another service: %v", err)
+	}
 }
 
 // The transaction of 33 may go on seeing 33 as the highest token.

@@ -65,7 +65,7 @@ func TestRelease_RepetitionSucceedsWithOwnToken(t *testing.T) {
 }
 
 // releaseAfterRival cuts a holder off while the masters restart empty and a rival takes its lock. It then calls
-// beforeRelease, and returns the result of the holder's release, which fails with the vote first and is repeated.
+// beforeRelease, and returns the result of the holder's release. first is the vote on that release before its repetition.
 func releaseAfterRival(
 	t *testing.T, cl *locktest.Cluster, newLock, newRival locktest.Factory, first node.Vote, beforeRelease func(),
 ) error {

@@ -133,8 +133,8 @@ func (h *History) recordQuestion(holder string) {
 	h.byHolder[holder].openQuestions++
 }
 
-// recordReclaimVote records the vote on a reclaim or a question. After a reclaim in doubt, the release must leave a
-// tombstone on that master, so only then is a tombstone no answer.
+// recordReclaimVote records the vote on a reclaim or a question. A question that meets a tombstone stays open only if a
+// reclaim was in doubt on that master, which obliges the release to leave one.
 func (h *History) recordReclaimVote(c *node.Call, v node.Vote) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

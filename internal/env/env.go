@@ -85,7 +85,10 @@ func (s *Settings) Read() error {
 			}
 		}
 		if err := s.set(v.field, text); err != nil {
-			return fmt.Errorf("%s is %.80q: %w", v.name, text, err)
+			return fmt.Errorf("%s is %s: %w", v.name, Quote(text), err)
+		}
+		if v.name != Password && strings.Contains(text, Password+"=") { // errors and logs show addresses, prefixes and labels
+			return fmt.Errorf("%s contains %s=: put each variable on a line of its own", v.name, Password)
 		}
 	}
 	if s.noPrefix {

@@ -1,6 +1,7 @@
 package env
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -56,6 +57,40 @@ func TestRead_RejectsQuotes(t *testing.T) {
 	}
 	_, err := (&Settings{URLs: []string{"redis://a", `"redis://b"`}}).Masters()
 	if err == nil || !strings.Contains(err.Error(), `character "\""`) {
+		t.Error(err)
+	}
+}
+
+func TestRead_QuotesValueUpToEqualsSign(t *testing.T) {
+	for _, name := range []string{"REDLOCK_TTL", "REDLOCK_MAX_TTL", "REDLOCK_NODE_TIMEOUT", RestartGuard, NoKeyPrefix, keyPrefix} {
+		for value, want := range map[string]string{
+			"1 REDLOCK_PASSWORD={{secret}}": `"1 REDLOCK_PASSWORD=..."`,
+			"1 DB_PASSWORD=secret=secret;":  `"1 DB_PASSWORD=..."`,
+			"1 ; seconds":                   `"1 ; seconds"`,
+		} {
+			t.Setenv(name, value)
+			got := fmt.Sprint(new(Settings).Read())
+			if !strings.HasPrefix(got, name) || !strings.Contains(got, want) || strings.Contains(got, "secret") {
+				t.Errorf("%s=%s: got %s, want %s", name, value, got, want)
+			}
+		}
+		t.Setenv(name, "")
+	}
+}
+
+// A label, a prefix or the path of a socket would otherwise be accepted, and appear in errors and logs.
+func TestRead_RejectsPasswordInOtherVariable(t *testing.T) {
+	for _, v := range new(Settings).variables() {
+		t.Setenv(v.name, "unix:///s REDLOCK_PASSWORD=secret")
+		got := fmt.Sprint(new(Settings).Read())
+		if strings.HasPrefix(got, v.name) != (v.name != Password) || strings.Contains(got, "secret") {
+			t.Errorf("%s: got %s", v.name, got)
+		}
+		t.Setenv(v.name, "")
+	}
+	t.Setenv("REDLOCK_LABEL", "app=web ENV=prod")
+	t.Setenv(keyPrefix, "tenant=7")
+	if err := new(Settings).Read(); err != nil {
 		t.Error(err)
 	}
 }

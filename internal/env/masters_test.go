@@ -1,9 +1,15 @@
 package env
 
 import (
+	"context"
+	"errors"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
@@ -50,5 +56,54 @@ func TestMasters_RejectsUnusableCertificates(t *testing.T) {
 				t.Errorf("%v, want %q", err, part)
 			}
 		}
+	}
+}
+
+func TestFailoverOptions_LimitDialOnlyWithTLS(t *testing.T) {
+	for address, want := range map[string]time.Duration{
+		"redis+sentinel://a:1?master_name=m":                  0,
+		"rediss+sentinel://a:1?master_name=m":                 5 * time.Second,
+		"rediss+sentinel://a:1?master_name=m&dial_timeout=1m": time.Minute,
+	} {
+		m, err := parseAddress(address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := m.failoverOptions(time.Second).DialTimeout; got != want {
+			t.Errorf("%s: got %v, want %v", address, got, want)
+		}
+	}
+}
+
+func TestNewClient_EndsHandshakeWithHungMaster(t *testing.T) {
+	t.Parallel()
+	hung, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts its connections, and nothing replies
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	cert, key := redistest.Certificate(t)
+	port := redistest.FreePort(t)
+	redistest.StartConfigured(t, "sentinel monitor m "+strings.Replace(hung.Addr().String(), ":", " ", 1)+" 1", "--sentinel",
+		"--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert)
+	s := Settings{URLs: []string{"rediss+sentinel://127.0.0.1:" + port + "?master_name=m"}, CA: cert, Cert: cert, Key: key}
+	masters, err := s.Masters()
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, _ := masters[0].NewClient(time.Minute).(*redis.Client)
+	defer client.Close()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := client.Options().Dialer(t.Context(), "tcp", "")
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	case <-time.After(time.Minute):
+		t.Error("the dial does not end")
 	}
 }

@@ -2,13 +2,31 @@ package env
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 )
 
 // maxPEMSize is far above the size of a bundle of all public roots. It keeps a wrong path from exhausting the memory.
 const maxPEMSize = 16 << 20
+
+// pemPathPattern matches a path that is safe to show although no such file exists. It cannot be the text of a key, or
+// include the next line of an environment file.
+var pemPathPattern = regexp.MustCompile(`^[^=\n]*\.(pem|crt|key)$`)
+
+// checkPEMPath returns an error that omits path, unless path is empty or later errors may show it.
+func (s *Settings) checkPEMPath(variable, path string) error {
+	if path == "" || pemPathPattern.MatchString(path) {
+		return nil
+	}
+	if _, err := os.Stat(path); err != nil {
+		return fmt.Errorf("%s must be the path of a PEM file (its value is not shown, as it may be a key): %w",
+			s.sourceName(variable), errors.Unwrap(err)) // the wrapper repeats path
+	}
+	return nil
+}
 
 // readPEM is like [os.ReadFile], but fails for more than maxPEMSize bytes.
 func readPEM(path string) ([]byte, error) {

@@ -4,8 +4,18 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
+
+// Quote quotes a rejected value for an error, up to its first = and at most 80 characters. After a lost line break, the
+// rest is the value of another variable, such as a password.
+func Quote(text string) string {
+	if before, _, found := strings.Cut(text, "="); found {
+		text = before + "=..."
+	}
+	return fmt.Sprintf("%.80q", text)
+}
 
 // artifact is something that an editor, a file format or a template leaves in a value by mistake.
 type artifact struct {
@@ -46,8 +56,8 @@ func ArgumentWarning(source, text string) string {
 
 func checkArtifacts(source, text string, artifacts []artifact) error {
 	if found := findArtifact(text, artifacts); found != "" {
-		return fmt.Errorf("%s %.80q contains %s, so it would select other locks than intended: correct it",
-			source, text, found)
+		return fmt.Errorf("%s %s contains %s, so it would select other locks than intended: correct it",
+			source, Quote(text), found)
 	}
 	return nil
 }
@@ -55,8 +65,12 @@ func checkArtifacts(source, text string, artifacts []artifact) error {
 // findArtifact describes the first of artifacts that text contains, or returns "".
 func findArtifact(text string, artifacts []artifact) string {
 	for _, a := range artifacts {
-		if found := a.pattern.FindString(text); found != "" {
-			return fmt.Sprintf("%s (%+.20q)", a.what, found)
+		switch at := a.pattern.FindStringIndex(text); {
+		case at == nil:
+		case strings.Contains(text[:at[1]], "="): // see Quote
+			return a.what
+		default:
+			return fmt.Sprintf("%s (%+.20q)", a.what, text[at[0]:at[1]])
 		}
 	}
 	return ""

@@ -56,6 +56,8 @@ func TestDiagnose(t *testing.T) {
 			*a, s.hasInfo = redlock.NodeHealth{Node: "a"}, map[string]bool{"a": true}
 		}, "warning: a does not allow INFO in scripts"},
 		{func(_ *survey, a *redlock.NodeHealth) { a.Version = "6.2.14" }, ""},
+		{func(_ *survey, a *redlock.NodeHealth) { a.Detached, a.Mode = true, "standalone" }, "warning: a takes writes without"},
+		{func(_ *survey, a *redlock.NodeHealth) { a.Detached, a.Mode = true, "cluster" }, ""},
 		{func(s *survey, _ *redlock.NodeHealth) { s.config.Endpoints[0] = sentinel }, ""},
 		{func(s *survey, a *redlock.NodeHealth) {
 			s.config.Endpoints[0], a.Version = sentinel, "6.2.14"

@@ -3,7 +3,9 @@
 package doctor_test
 
 import (
+	"math"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +28,11 @@ func runDoctor(t *testing.T, urls ...string) (code int, output string) {
 		t.Errorf("stderr: %s", stderr)
 	}
 	return code, stdout
+}
+
+// warnsOnlyOfLatency reports whether the only warning in output is one that a busy machine can cause.
+func warnsOnlyOfLatency(output string) bool {
+	return strings.Count(output, "warning: ") == 1 && strings.Contains(output, "takes 100ms or more")
 }
 
 func TestDoctor_ReportsFindings(t *testing.T) {
@@ -83,8 +90,8 @@ func TestDoctor_ReportsFindings(t *testing.T) {
 				limited.ACL(t, user)
 			}
 			code, output := runDoctor(t, healthy[0], healthy[1], tt.node)
-			if tt.code == 0 && strings.Count(output, "warning: ") == 1 && strings.Contains(output, "takes 100ms or more") {
-				return // a busy machine can be that slow
+			if tt.code == 0 && warnsOnlyOfLatency(output) {
+				return
 			}
 			if code != tt.code || !strings.Contains(output, tt.output) {
 				t.Errorf("exit code %d, want %d and %q:\n%s", code, tt.code, tt.output, output)
@@ -140,6 +147,28 @@ func TestDoctor_AgreesWithRunOnEveryTopology(t *testing.T) {
 	sh.Setenv(env.Nodes, endpoint[0].Addr)
 	endpoint[0].DB.Set(t.Context(), "lock:stuck", "holder", 0)
 	sh.Expect(0, "lock is released", "release", "--yes", "stuck")
+}
+
+// wantHealthy checks that doctor has no complaint about url, other than the latency of a busy machine.
+func wantHealthy(t *testing.T, url string) {
+	t.Helper()
+	if code, output := runDoctor(t, url); code != 0 && (code != doctor.ExitWarnings || !warnsOnlyOfLatency(output)) {
+		t.Errorf("%s: exit code %d:\n%s", url, code, output)
+	}
+}
+
+func TestDoctor_AcceptsClusterWithReplicas(t *testing.T) {
+	t.Parallel()
+	shards, _ := redistest.StartCluster(t, 1, "--appendonly", "yes", "--repl-diskless-sync-delay", "0")
+	redistest.Replicate(t, shards[0], redistest.JoinCluster(t, shards))
+	wantHealthy(t, "redis+cluster://"+shards[0].Addr)
+}
+
+func TestDoctor_IgnoresPoolOfPlainURL(t *testing.T) {
+	t.Parallel()
+	huge := "=" + strconv.Itoa(math.MaxInt)
+	master := redistest.Start(t, 1, "--appendonly", "yes")[0]
+	wantHealthy(t, "redis://"+master.Addr+"?pool_size=-1&min_idle_conns"+huge+"&max_idle_conns"+huge+"&max_active_conns"+huge)
 }
 
 func TestDoctor_OffersRestartGuardOnlyWhereItWorks(t *testing.T) {

@@ -1,14 +1,20 @@
 package main
 
 import (
+	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/gin-gonic/gin"
+	"github.com/go-chi/chi/v5"
+	chimiddleware "github.com/go-chi/chi/v5/middleware"
 	"github.com/labstack/echo/v4"
 
+	"github.com/redquorum/locks/internal/testsupport/webtest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -49,4 +55,58 @@ func TestRouters_RespondOnceAfterLostLease(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The writers of gin and chi count the body themselves, and gin's recovery would end it cleanly after a panic.
+func TestRouters_AbortCanceledDownload(t *testing.T) {
+	const row = "17,paid\n"
+	for name, route := range map[string]func(locked middleware, h http.Handler) http.Handler{
+		"gin": func(locked middleware, h http.Handler) http.Handler {
+			router := gin.New()
+			router.Any("/", gin.Recovery(), forGin(locked), gin.WrapH(h))
+			return router
+		},
+		"echo": func(locked middleware, h http.Handler) http.Handler {
+			router := echo.New()
+			router.Any("/", echo.WrapHandler(h), echo.WrapMiddleware(locked))
+			return router
+		},
+		"chi": func(locked middleware, h http.Handler) http.Handler {
+			logger := &chimiddleware.DefaultLogFormatter{Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)}
+			router := chi.NewRouter()
+			router.With(chimiddleware.RequestLogger(logger), chimiddleware.Recoverer, locked).Handle("/", h)
+			return router
+		},
+	} {
+		for _, tt := range []struct {
+			method       string
+			status       int
+			length, body string
+			aborts       bool
+		}{
+			{http.MethodGet, 200, "", row, true},
+			{http.MethodGet, 200, "8", row, false},
+			{http.MethodGet, 200, "", "", false},
+			{http.MethodGet, 500, "", row, false},
+			{http.MethodPost, 200, "", row, false},
+		} {
+			for _, major := range []int{1, 2} {
+				fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Hour), redlock.WithNodeTimeout(time.Minute)))
+				locked := httplock.Middleware(func(*http.Request) redlock.Locker { return fake.Client().Mutex("export") },
+					httplock.WithWaiting(), httplock.WithLogger(slog.New(slog.DiscardHandler)))
+				body, err := webtest.Fetch(t, major, tt.method, route(locked, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if tt.length != "" {
+						w.Header().Set("Content-Length", tt.length)
+					}
+					w.WriteHeader(tt.status)
+					_, _ = io.WriteString(w, tt.body)
+					fake.Lose("export")
+					<-r.Context().Done()
+				})))
+				if (err != nil) != tt.aborts || err == nil && body != tt.body {
+					t.Errorf("%s, HTTP/%d, %+v: got %q, error %v", name, major, tt, body, err)
+				}
+			}
+		}
+	}
 }

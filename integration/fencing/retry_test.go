@@ -72,12 +72,17 @@ func repeatedPayment(t *testing.T, d database) {
 	for name, tt := range map[string]struct {
 		repeat                  payment
 		nextHolder, losesCommit bool
+		registers               bool // the table has the token before the first transaction, as with WithFence
 		want                    int
 	}{
 		"the same holder":       {repeat: pay, want: 1},
 		"the next holder":       {repeat: pay, nextHolder: true, want: 1},
 		"the commit is lost":    {repeat: pay, losesCommit: true, want: 1},
 		"a query outside TxAll": {repeat: s.payAfterPlainQuery, want: 2},
+
+		"the same holder, after Check":    {repeat: pay, registers: true, want: 1},
+		"the next holder, after Check":    {repeat: pay, registers: true, nextHolder: true, want: 1},
+		"the commit is lost, after Check": {repeat: pay, registers: true, losesCommit: true, want: 1},
 	} {
 		for _, level := range []sql.IsolationLevel{sql.LevelDefault, sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable} {
 			invoice, options := fmt.Sprint(name, ", ", level), &sql.TxOptions{Isolation: level}
@@ -86,6 +91,9 @@ func repeatedPayment(t *testing.T, d database) {
 				proxy := &commitProxy{t: t}
 				broken := fencing.NewSQLGuard(d.openVia(t, dsn, proxy.dial), d.dialect).WithTxOptions(options)
 				lease := locktest.Acquire(t, mutex)
+				if tt.registers {
+					locktest.WantErr(t, s.guard.Check(ctx, invoice, lease.Token()), nil)
+				}
 				locktest.WantErr(t, pay(ctx, broken, lease, invoice), fencing.ErrCommitUnknown)
 				if tt.nextHolder {
 					locktest.Release(t, lease)

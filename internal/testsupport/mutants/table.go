@@ -8,15 +8,17 @@ import "slices"
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(
 	lockMutants, contextMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants,
-	commandMutants, reclaimMutants,
+	commandMutants, reclaimMutants, settingMutants, downloadMutants,
 )
 
 // Directories, relative to the module root.
 const (
 	admission  = "internal/admission/"
 	doctor     = "cmd/redlock/internal/doctor/"
+	env        = "internal/env/"
 	fakelock   = "testing/fakelock/"
 	fencing    = "fencing/"
+	httplock   = "redlock/httplock/"
 	lua        = "internal/node/script/lua/"
 	memnode    = "internal/node/memnode/"
 	patience   = "internal/patience/"

@@ -21,6 +21,10 @@ var commandMutants = []mutant{
 		"strconv.Atoi(text)", "strconv.ParseInt(text, 0, 0)",
 		test(cliRun, "TestRun_ReadsNumbersAsDecimal")},
 
+	{"replicas: doctor gives a cluster the advice for Sentinel", doctor + "masters.go",
+		` && h.Mode != "cluster"`, "",
+		test(doctor, "TestDoctor_AcceptsClusterWithReplicas")},
+
 	{"balancer: doctor does not report it", doctor + "finding.go",
 		"checkBalancers, ", "",
 		test(doctor, "TestDoctor_NamesBalancedAddress")},

@@ -88,7 +88,7 @@ var overloadMutants = []mutant{
 		test(admission, "TestEnter_ReportsNoEarlyCancellation")},
 	{"overload: a request is refused without an attempt of its own", waitq + "acquire.go",
 		" && hadFullAttempt(res, began, req.Timeout)", "",
-		test(redlock+"httplock", "TestMiddleware_RequestsOutlastStall")},
+		test(httplock, "TestMiddleware_RequestsOutlastStall")},
 	{"overload: one failure ends two attempts of a caller", admission + "place.go",
 		"!o.repeats(w.outage)", "true",
 		test(admission, "TestPlace_SharesOneFailureOnce")},

@@ -46,7 +46,8 @@ var fencingMutants = []mutant{
 		test(fencing, "TestSQLGuard_CheckUsesTransactionUntilAutocommitIsOn")},
 	{"sql guard: a known token locks no row", fencing + "sql.go",
 		"var highest Token",
-		`var highest Token; if query("SELECT token FROM fencing_tokens WHERE name = $1", []any{name}, &highest) == nil && highest == t { return nil }`,
+		`var highest Token; _ = query("SELECT token FROM fencing_tokens WHERE name = $1", []any{name}, &highest)
+		if highest == t { return nil }`,
 		integrationTest(fencing, "TestPostgreSQL")},
 	{"commit: a lost reply counts as a rollback", fencing + "sql.go",
 		`fmt.Errorf("%w: %w", ErrCommitUnknown, err)`, "err",

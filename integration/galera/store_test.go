@@ -44,7 +44,7 @@ func newStores(t *testing.T, first, second *server, hasTrigger bool) (a, b store
 	name := "test" + rand.Text()
 	openOn := func(s *server) store {
 		execute(t, s.admin, "CREATE DATABASE IF NOT EXISTS "+name)
-		db := open(t, s.dsn+name+"?"+fromManual(t, "`(\\w+=\\w+)`"))
+		db := open(t, s.dsn+name+"?"+fromManual(t, "`(\\w+=\\w+)` in the DSN"))
 		return store{s, db, fencing.NewSQLGuard(db, fencing.MySQL)}
 	}
 	a, b = openOn(first), openOn(second)

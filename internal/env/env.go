@@ -87,9 +87,6 @@ func (s *Settings) Read() error {
 		if err := s.set(v.field, text); err != nil {
 			return fmt.Errorf("%s is %s: %w", v.name, Quote(text), err)
 		}
-		if v.name != Password && strings.Contains(text, Password+"=") { // errors and logs show addresses, prefixes and labels
-			return fmt.Errorf("%s contains %s=: put each variable on a line of its own", v.name, Password)
-		}
 	}
 	if s.noPrefix {
 		if strings.TrimSpace(os.Getenv(keyPrefix)) != "" {
@@ -118,7 +115,7 @@ func (s *Settings) set(field any, text string) (err error) {
 		}
 	case *[]string:
 		s.urlsFromEnv = true
-		*field, s.hasEmptyURL = splitList(text)
+		*field, s.hasEmptyURL = splitList(withoutJoinedPassword(text))
 	case *Switch:
 		return field.Set(text)
 	}

@@ -78,20 +78,19 @@ func TestRead_QuotesValueUpToEqualsSign(t *testing.T) {
 	}
 }
 
-// A label, a prefix or the path of a socket would otherwise be accepted, and appear in errors and logs.
-func TestRead_RejectsPasswordInOtherVariable(t *testing.T) {
-	for _, v := range new(Settings).variables() {
-		t.Setenv(v.name, "unix:///s REDLOCK_PASSWORD=secret")
-		got := fmt.Sprint(new(Settings).Read())
-		if strings.HasPrefix(got, v.name) != (v.name != Password) || strings.Contains(got, "secret") {
-			t.Errorf("%s: got %s", v.name, got)
+func TestRead_KeepsJoinedPasswordOutOfAddresses(t *testing.T) {
+	for list, want := range map[string]string{
+		"a:1,unix:///s REDLOCK_PASSWORD=secret":                      "/s REDLOCK_PASSWORD=...",
+		"redis+sentinel://a:1?master_name=m REDLOCK_PASSWORD=secret": "a:1/m REDLOCK_PASSWORD=...",
+		"redis://:REDLOCK_PASSWORD=secret@a:1":                       "a:1",
+	} {
+		_, masters, err := readNodes(t, list)
+		if err != nil {
+			t.Fatal(err)
 		}
-		t.Setenv(v.name, "")
-	}
-	t.Setenv("REDLOCK_LABEL", "app=web ENV=prod")
-	t.Setenv(keyPrefix, "tenant=7")
-	if err := new(Settings).Read(); err != nil {
-		t.Error(err)
+		if got := masters[len(masters)-1].Addresses()[0]; got != want {
+			t.Errorf("%s: got %q, want %q", list, got, want)
+		}
 	}
 }
 

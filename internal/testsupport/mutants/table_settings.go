@@ -26,9 +26,9 @@ var settingMutants = []mutant{
 	{"secret: a flag is quoted past its =", cliRoot + "root.go",
 		`found && value[0] == '"'`, "found && false",
 		test(cli, "TestUsage_HidesRestOfLineInFlag")},
-	{"secret: the password becomes part of another setting", env + "env.go",
-		`strings.Contains(text, Password+"=")`, "false",
-		test(env, "TestRead_RejectsPasswordInOtherVariable")},
+	{"secret: the password becomes part of an address", env + "env.go",
+		"withoutJoinedPassword(text)", "text",
+		test(env, "TestRead_KeepsJoinedPasswordOutOfAddresses")},
 
 	{"parameter: its range is not checked", env + "address.go",
 		"n < p.least || n > p.most", "n != n",

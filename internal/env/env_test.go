@@ -64,9 +64,9 @@ func TestRead_RejectsQuotes(t *testing.T) {
 func TestRead_QuotesValueUpToEqualsSign(t *testing.T) {
 	for _, name := range []string{"REDLOCK_TTL", "REDLOCK_MAX_TTL", "REDLOCK_NODE_TIMEOUT", RestartGuard, NoKeyPrefix, keyPrefix} {
 		for value, want := range map[string]string{
-			"1 REDLOCK_PASSWORD={{secret}}": `"1 REDLOCK_PASSWORD=..."`,
-			"1 DB_PASSWORD=secret=secret;":  `"1 DB_PASSWORD=..."`,
-			"1 ; seconds":                   `"1 ; seconds"`,
+			"1 DB_PASSWORD={{secret}}":     `"1 DB_PASSWORD=..."`,
+			"1 DB_PASSWORD=secret=secret;": `"1 DB_PASSWORD=..."`,
+			"1 ; seconds":                  `"1 ; seconds"`,
 		} {
 			t.Setenv(name, value)
 			got := fmt.Sprint(new(Settings).Read())
@@ -78,18 +78,34 @@ func TestRead_QuotesValueUpToEqualsSign(t *testing.T) {
 	}
 }
 
-func TestRead_KeepsJoinedPasswordOutOfAddresses(t *testing.T) {
-	for list, want := range map[string]string{
-		"a:1,unix:///s REDLOCK_PASSWORD=secret":                      "/s REDLOCK_PASSWORD=...",
-		"redis+sentinel://a:1?master_name=m REDLOCK_PASSWORD=secret": "a:1/m REDLOCK_PASSWORD=...",
-		"redis://:REDLOCK_PASSWORD=secret@a:1":                       "a:1",
-	} {
-		_, masters, err := readNodes(t, list)
-		if err != nil {
-			t.Fatal(err)
+func TestRead_RejectsJoinedVariable(t *testing.T) {
+	for _, v := range new(Settings).variables() {
+		for _, value := range []string{
+			"secretREDLOCK_PASSWORD=secret", "secret REDLOCK_PASSWORD=secret", "secret\rREDLOCK_MAX_TTL=secret",
+			`"secret"REDLOCK_KEY_PREFIX=secret`, "REDLOCK_LABEL=secret", "secretREDLOCK_TOKEN=",
+		} {
+			t.Setenv(v.name, value)
+			got := fmt.Sprint(new(Settings).Read())
+			if !strings.HasPrefix(got, v.name) || !strings.Contains(got, "line break") || strings.Contains(got, "secret") {
+				t.Errorf("%s=%q: got %s, want an error that names only the variable", v.name, value, got)
+			}
+			overridden := Settings{Name: func(string) string { return "--flag" }}
+			if err := overridden.Read(); err != nil {
+				t.Errorf("%s=%q with a flag: %v", v.name, value, err)
+			}
 		}
-		if got := masters[len(masters)-1].Addresses()[0]; got != want {
-			t.Errorf("%s: got %q, want %q", list, got, want)
+		t.Setenv(v.name, "")
+	}
+}
+
+func TestRead_AcceptsOtherAssignments(t *testing.T) {
+	for _, value := range []string{"app=web", "c2VjcmV0==", "redlock_env=prod", "REDLOCK_PROD", "REDLOCK=1", "REDLOCK_PROD:zone=a"} {
+		for _, name := range []string{Password, keyPrefix, "REDLOCK_LABEL"} {
+			t.Setenv(name, value)
+		}
+		var s Settings
+		if err := s.Read(); err != nil || s.Password != value || s.Prefix != value || s.Label != value {
+			t.Errorf("%s: got %+v, %v", value, s, err)
 		}
 	}
 }

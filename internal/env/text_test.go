@@ -6,6 +6,15 @@ import (
 	"time"
 )
 
+func TestQuote_LimitsLength(t *testing.T) {
+	limit := strings.Repeat("é", 80)
+	for _, text := range []string{limit, limit + "x", limit + "x=y"} {
+		if got, want := Quote(text), `"`+limit+`"`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestRead_RejectsMistypedPrefix(t *testing.T) {
 	for prefix, want := range map[string]string{
 		"app   # shared": "comment", "# none": "comment", "app ; shared": "comment", `"app" // shared`: "comment",

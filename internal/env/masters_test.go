@@ -3,6 +3,7 @@ package env
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"path/filepath"
 	"strings"
@@ -59,25 +60,31 @@ func TestMasters_RejectsUnusableCertificates(t *testing.T) {
 	}
 }
 
-func TestFailoverOptions_LimitDialOnlyWithTLS(t *testing.T) {
-	for address, want := range map[string]time.Duration{
-		"redis+sentinel://a:1?master_name=m":                  0,
-		"rediss+sentinel://a:1?master_name=m":                 5 * time.Second,
-		"rediss+sentinel://a:1?master_name=m&dial_timeout=1m": time.Minute,
+func TestFailoverOptions(t *testing.T) {
+	type options struct {
+		hasDialer                bool
+		dialTimeout, readTimeout time.Duration
+	}
+	for address, want := range map[string]options{
+		"redis+sentinel://a:1?master_name=m":                  {false, 0, time.Second},
+		"redis+sentinel://a:1?master_name=m&read_timeout=1m":  {false, 0, time.Minute},
+		"rediss+sentinel://a:1?master_name=m":                 {true, 0, time.Second},
+		"rediss+sentinel://a:1?master_name=m&dial_timeout=1m": {true, time.Minute, time.Second},
 	} {
 		m, err := parseAddress(address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := m.failoverOptions(time.Second).DialTimeout; got != want {
-			t.Errorf("%s: got %v, want %v", address, got, want)
+		opt := m.failoverOptions(time.Second)
+		if got := (options{opt.Dialer != nil, opt.DialTimeout, opt.ReadTimeout}); got != want {
+			t.Errorf("%s: got %+v, want %+v", address, got, want)
 		}
 	}
 }
 
-func TestNewClient_EndsHandshakeWithHungMaster(t *testing.T) {
+func TestNewClient_CancelsHandshakeWithHungMaster(t *testing.T) {
 	t.Parallel()
-	hung, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts its connections, and nothing replies
+	hung, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,24 +93,46 @@ func TestNewClient_EndsHandshakeWithHungMaster(t *testing.T) {
 	port := redistest.FreePort(t)
 	redistest.StartConfigured(t, "sentinel monitor m "+strings.Replace(hung.Addr().String(), ":", " ", 1)+" 1", "--sentinel",
 		"--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert)
-	s := Settings{URLs: []string{"rediss+sentinel://127.0.0.1:" + port + "?master_name=m"}, CA: cert, Cert: cert, Key: key}
+	s := Settings{URLs: []string{"rediss+sentinel://127.0.0.1:" + port + "?master_name=m&dial_timeout=1h"}, CA: cert, Cert: cert, Key: key}
 	masters, err := s.Masters()
 	if err != nil {
 		t.Fatal(err)
 	}
 	client, _ := masters[0].NewClient(time.Minute).(*redis.Client)
 	defer client.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := client.Options().Dialer(t.Context(), "tcp", "")
+		_, err := client.Options().Dialer(ctx, "tcp", "")
 		ended <- err
 	}()
-	select {
-	case err := <-ended:
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want a timeout", err)
+	conn := acceptHandshake(t, hung)
+	cancel()
+	if _, err := io.Copy(io.Discard, conn); err != nil {
+		t.Fatalf("the socket is still open: %v", err)
+	}
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want context.Canceled", err)
+	}
+}
+
+// acceptHandshake returns the first connection that begins with TLS, which those of the Sentinel do not. Reads fail after a minute.
+func acceptHandshake(t *testing.T, l *net.TCPListener) net.Conn {
+	t.Helper()
+	const handshakeRecord = 22
+	deadline := time.Now().Add(time.Minute)
+	_ = l.SetDeadline(deadline)
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
 		}
-	case <-time.After(time.Minute):
-		t.Error("the dial does not end")
+		t.Cleanup(func() { _ = conn.Close() })
+		_ = conn.SetDeadline(deadline)
+		var first [1]byte
+		if _, _ = conn.Read(first[:]); first[0] == handshakeRecord {
+			return conn
+		}
 	}
 }

@@ -86,7 +86,11 @@ func TestRouters_AbortCanceledDownload(t *testing.T) {
 		}{
 			{http.MethodGet, 200, "", row, true},
 			{http.MethodGet, 200, "8", row, false},
-			{http.MethodGet, 200, "", "", false},
+			{http.MethodGet, 200, "", "", true},
+			{http.MethodGet, 200, "0", "", false},
+			{http.MethodGet, 202, "", "", false},
+			{http.MethodGet, 204, "", "", false},
+			{http.MethodGet, 206, "", row, true},
 			{http.MethodGet, 500, "", row, false},
 			{http.MethodPost, 200, "", row, false},
 		} {
@@ -94,7 +98,8 @@ func TestRouters_AbortCanceledDownload(t *testing.T) {
 				fake := fakelock.New(t, fakelock.WithClientOptions(redlock.WithTTL(time.Hour), redlock.WithNodeTimeout(time.Minute)))
 				locked := httplock.Middleware(func(*http.Request) redlock.Locker { return fake.Client().Mutex("export") },
 					httplock.WithWaiting(), httplock.WithLogger(slog.New(slog.DiscardHandler)))
-				body, err := webtest.Fetch(t, major, tt.method, route(locked, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				status, body, err := webtest.Fetch(t, major, tt.method, route(locked, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					w.Header().Set("Content-Type", "text/csv") // without a field, the reset of HTTP/2 can overtake the header
 					if tt.length != "" {
 						w.Header().Set("Content-Length", tt.length)
 					}
@@ -103,8 +108,8 @@ func TestRouters_AbortCanceledDownload(t *testing.T) {
 					fake.Lose("export")
 					<-r.Context().Done()
 				})))
-				if (err != nil) != tt.aborts || err == nil && body != tt.body {
-					t.Errorf("%s, HTTP/%d, %+v: got %q, error %v", name, major, tt, body, err)
+				if status != tt.status || (err != nil) != tt.aborts || err == nil && body != tt.body {
+					t.Errorf("%s, HTTP/%d, %+v: got %d %q, error %v", name, major, tt, status, body, err)
 				}
 			}
 		}

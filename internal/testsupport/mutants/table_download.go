@@ -1,8 +1,9 @@
 package main
 
 var (
-	canceledDownload = test(httplock, "TestMiddleware_AbortsOnlyCanceledDownload")
-	routerDownload   = detector{module: "examples", pkg: "./routers", pattern: "^TestRouters_AbortCanceledDownload$"}
+	canceledDownload   = test(httplock, "TestMiddleware_AbortsOnlyCanceledDownload")
+	hijackedConnection = test(httplock, "TestMiddleware_LeavesHijackedConnectionAlone")
+	routerDownload     = detector{module: "examples", pkg: "./routers", pattern: "^TestRouters_AbortCanceledDownload$"}
 )
 
 // downloadMutants cover the responses that httplock aborts.
@@ -23,11 +24,47 @@ var downloadMutants = []mutant{
 		"!r.started.Swap(true)", "r.started.Store(true); true",
 		canceledDownload},
 	{"download: a late Content-Length hides the truncation", httplock + "abort.go",
-		"size > max(0, declared)", "size > 0 && declared == 0",
+		"uint64(size) > declared", "declared == 0",
 		canceledDownload},
 	{"download: one of known length is aborted", httplock + "abort.go",
-		"max(0, declared)", "0*declared",
+		"uint64(size) > declared", "uint64(size) >= declared",
 		canceledDownload},
+	{"download: one below its Content-Length is aborted", httplock + "abort.go",
+		"uint64(size) > declared", "uint64(size) != declared",
+		test(httplock, "TestMiddleware_KeepsBodyBelowContentLength")},
+	{"download: an empty 200 looks complete", httplock + "abort.go",
+		"return err != nil && (", "return err != nil && false && (",
+		canceledDownload},
+	{"download: an empty file is aborted", httplock + "abort.go",
+		"return err != nil && (", "return (err != nil || declared == 0) && (",
+		canceledDownload},
+	{"download: an empty 202 is aborted", httplock + "abort.go",
+		"status == 0 || status == http.StatusOK", "status < http.StatusMultipleChoices",
+		canceledDownload},
+	{"download: a reported 202 passes for 200", httplock + "abort.go",
+		"status = w.Status()", "",
+		canceledDownload},
+	{"download: one that has not begun gets no 503", httplock + "abort.go",
+		" && r.hasStarted()", "",
+		canceledDownload},
+	{"download: the connection closes before the header", httplock + "abort.go",
+		"_ = http.NewResponseController(server).Flush()", "",
+		canceledDownload},
+	{"download: the flush goes through middleware", httplock + "abort.go",
+		"NewResponseController(server)", "NewResponseController(w)",
+		canceledDownload},
+	{"download: a stalled client blocks the abort", httplock + "abort.go",
+		"_ = server.SetWriteDeadline(time.Now().Add(flushTimeout))", "",
+		test(httplock, "TestMiddleware_LimitsFlushBeforeAbort")},
+	{"download: a hijacked connection is aborted", httplock + "abort.go",
+		"server.Write(nil); err != nil", "server.Write(nil); err != nil && false",
+		hijackedConnection},
+	{"download: a hijack counts as an empty 200", httplock + "response.go",
+		"r.status.Store(http.StatusSwitchingProtocols)", "",
+		hijackedConnection},
+	{"download: the response of an outer timeout is aborted", httplock + "abort.go",
+		"errors.Is(err, http.ErrHandlerTimeout)", "errors.Is(err, http.ErrHijacked)",
+		test(httplock, "TestMiddleware_LeavesTimedOutResponseAlone")},
 	{"download: a copied body is not counted", httplock + "response.go",
 		"r.size.Add(n)", "",
 		canceledDownload},

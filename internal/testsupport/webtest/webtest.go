@@ -9,9 +9,10 @@ import (
 	"testing"
 )
 
-// Fetch sends a request for / to h, over TLS and the given major version of HTTP, 1 or 2. It returns the body, or why the
-// client could not read it to the end. It waits for h to return, and fails the test if h panics.
-func Fetch(tb testing.TB, major int, method string, h http.Handler) (body string, err error) {
+// Fetch sends a request for / to h, over TLS and the given major version of HTTP, 1 or 2. It returns the status, which is 0
+// if no header has arrived, the body, and why the client could not read it to the end. It waits for h to return, and fails the
+// test if h panics.
+func Fetch(tb testing.TB, major int, method string, h http.Handler) (status int, body string, err error) {
 	tb.Helper()
 	done := make(chan struct{})
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,9 +34,9 @@ func Fetch(tb testing.TB, major int, method string, h http.Handler) (body string
 	defer func() { <-done }()
 	resp, err := server.Client().Do(req)
 	if err != nil {
-		return "", err
+		return 0, "", err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	return string(text), err
+	return resp.StatusCode, string(text), err
 }

@@ -42,6 +42,28 @@ func TestGocronRunsAJobOnOneHost(t *testing.T) {
 	}
 }
 
+func TestGocron_JobKeepsLockDuringShutdown(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		const duration = time.Minute // longer than the TTL, and than gocron waits
+		client := cl.Client().Client
+		s, err := gocron.NewScheduler(gocron.WithDistributedLocker(cronlock.NewLocker[gocron.Lock](client)))
+		locktest.WantErr(t, err, nil)
+		_, err = s.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), gocron.NewTask(time.Sleep, duration), gocron.WithName("report"))
+		locktest.WantErr(t, err, nil)
+		began := time.Now()
+		s.Start()
+		time.Sleep(time.Second)
+		locktest.WantErr(t, s.Shutdown(), gocron.ErrStopJobsTimedOut)
+		shutdown := make(chan error, 1)
+		go func() { shutdown <- client.Shutdown(t.Context()) }()
+		locktest.WantErr(t, redlock.Do(t.Context(), cl.Client().Mutex("report"), locktest.Noop), nil)
+		if took := time.Since(began); took < duration {
+			t.Errorf("another host had the lock after %v", took)
+		}
+		locktest.WantErr(t, <-shutdown, nil)
+	})
+}
+
 // Jobs that are made in a loop have the same name: that of their function.
 func TestGocronJobsOfOneFunction(t *testing.T) {
 	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(cronlock.NewLocker[gocron.Lock](fakelock.New(t).Client(), redlock.WithMinHold(time.Minute))))

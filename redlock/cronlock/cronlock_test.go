@@ -1,13 +1,18 @@
 package cronlock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/bridge"
+	"github.com/redquorum/locks/internal/testsupport/locktest"
+	"github.com/redquorum/locks/internal/witness"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cronlock"
 	"github.com/redquorum/locks/testing/fakelock"
@@ -79,6 +84,71 @@ func TestLocker_Waits(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestLocker_ShutdownWaitsForJob(t *testing.T) {
+	for _, masters := range []int{1, 3} {
+		locktest.Run(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+			client, rival := cl.Client().Client, cl.Client().Mutex("report")
+			lock, err := cronlock.NewLocker[gocronLock](client).Lock(t.Context(), "report")
+			locktest.WantErr(t, err, nil)
+			shutdown := make(chan error, 1)
+			go func() { shutdown <- client.Shutdown(t.Context()) }()
+			time.Sleep(time.Minute) // longer than the TTL
+			locktest.WantTry(t, rival, redlock.ErrHeld)
+			if len(shutdown) > 0 {
+				t.Error("Shutdown has returned during the job")
+			}
+			locktest.WantErr(t, lock.Unlock(t.Context()), nil)
+			locktest.WantErr(t, <-shutdown, nil)
+			locktest.WantTry(t, rival, nil)
+		})
+	}
+}
+
+func TestLocker_ShutdownLeavesLockOfLateJobToExpire(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		const ttl = 10 * time.Second
+		client, rival := cl.Client().Client, cl.Client().Mutex("report")
+		locker := cronlock.NewLocker[gocronLock](client, redlock.WithTTL(ttl), redlock.WithMinHold(time.Minute))
+		lock, err := locker.Lock(t.Context(), "report")
+		locktest.WantErr(t, err, nil)
+		if err := client.Close(); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), `"report"`) {
+			t.Errorf("got %v, want a timeout that names the lock", err)
+		}
+		locktest.WantTry(t, rival, redlock.ErrHeld)
+		time.Sleep(ttl)
+		locktest.WantTry(t, rival, nil)
+		locktest.WantErr(t, lock.Unlock(t.Context()), redlock.ErrClosed)
+	})
+}
+
+func TestLocker_SkipsJobIfShutdownFollowsAcquire(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		var client *redlock.Client
+		client = cl.Client(bridge.Redlock.WithCallHook(func(context.Context, witness.Call) func(*redlock.Lease, error) {
+			return func(*redlock.Lease, error) { locktest.WantErr(t, client.Close(), nil) }
+		})).Client
+		_, err := cronlock.NewLocker[gocronLock](client).Lock(t.Context(), "report")
+		locktest.WantErr(t, err, redlock.ErrClosed)
+		cl.WantFree()
+	})
+}
+
+func TestLocker_ShutdownIgnoresFinishedJob(t *testing.T) {
+	for _, result := range []error{nil, redlock.ErrLeaseLost} {
+		synctest.Test(t, func(t *testing.T) {
+			f := fakelock.New(t)
+			lock, err := cronlock.NewLocker[gocronLock](f.Client()).Lock(t.Context(), "report")
+			locktest.WantErr(t, err, nil)
+			if result != nil {
+				f.Lose("report")
+			}
+			locktest.WantErr(t, lock.Unlock(t.Context()), result)
+			locktest.WantErr(t, lock.Unlock(t.Context()), cmp.Or(result, redlock.ErrReleased))
+			locktest.WantErr(t, f.Client().Close(), nil)
+		})
+	}
 }
 
 func TestLocker_RejectsWrongTypeArgument(t *testing.T) {

@@ -14,6 +14,7 @@ var mutants = slices.Concat(
 // Directories, relative to the module root.
 const (
 	admission  = "internal/admission/"
+	cronlock   = "redlock/cronlock/"
 	doctor     = "cmd/redlock/internal/doctor/"
 	env        = "internal/env/"
 	fakelock   = "testing/fakelock/"

@@ -96,7 +96,13 @@ func put(name, what string) func(*sql.Tx) error {
 // written returns what was written under name, in order.
 func (s store) written(t *testing.T, name string) []string {
 	t.Helper()
-	rows, err := s.db.QueryContext(t.Context(), "SELECT what FROM writes WHERE name = '"+name+"' ORDER BY id")
+	return queryStrings(t, s.db, "SELECT what FROM writes WHERE name = '"+name+"' ORDER BY id")
+}
+
+// queryStrings returns the result of a query with one column.
+func queryStrings(t *testing.T, db *sql.DB, query string) []string {
+	t.Helper()
+	rows, err := db.QueryContext(t.Context(), query)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,108 @@
+package fencing_test
+
+import (
+	"database/sql"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redquorum/locks/fencing"
+)
+
+// newDatabase returns how to connect to a new PostgreSQL database with the default search path. It has a role of the given
+// name, which owns a schema of that name.
+func newDatabase(t *testing.T, d database, role string) (dsn string) {
+	t.Helper()
+	server, name, _ := strings.Cut(d.fresh(t), " search_path=")
+	mustExec(t, open(t, d.driver, server), "CREATE DATABASE "+name)
+	dsn = server + " dbname=" + name
+	mustExec(t, open(t, d.driver, dsn), "CREATE ROLE "+role+" LOGIN; CREATE SCHEMA AUTHORIZATION "+role)
+	return dsn
+}
+
+// sharesTokens calls EnsureSchema on both guards, and reports whether a check of the first makes one of the second stale.
+func sharesTokens(t *testing.T, first, second *fencing.SQLGuard) bool {
+	t.Helper()
+	ctx := t.Context()
+	if err := errors.Join(first.EnsureSchema(ctx), second.EnsureSchema(ctx), first.Check(ctx, "report", 34)); err != nil {
+		t.Fatal(err)
+	}
+	err := second.Check(ctx, "report", 33)
+	if err != nil && !errors.Is(err, fencing.ErrStale) {
+		t.Fatal(err)
+	}
+	return err != nil
+}
+
+func roleWithSchema(t *testing.T, d database) {
+	dsn := newDatabase(t, d, "reporter")
+	admin, reporter := d.openStore(t, dsn), d.openStore(t, dsn+" user=reporter")
+	for _, table := range []string{"fencing_tokens", "Billing_Tokens"} {
+		shared, guard := admin.guard.WithTable(table), reporter.guard.WithTable(table)
+		if err := shared.EnsureSchema(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := guard.EnsureSchema(t.Context()); err == nil || !strings.Contains(err.Error(), "denied for table") {
+			t.Errorf("%s, without a grant: %v", table, err)
+		}
+		mustExec(t, admin.db, "GRANT SELECT, INSERT, UPDATE ON "+table+" TO reporter")
+		if !sharesTokens(t, shared, guard) {
+			t.Errorf("%s: a stale token was accepted", table)
+		}
+	}
+	if !sharesTokens(t, reporter.guard.WithTable("public.fencing_tokens"), admin.guard) {
+		t.Error("public.fencing_tokens is not the shared table")
+	}
+	if sharesTokens(t, admin.guard, reporter.guard.WithTable("reporter.fencing_tokens")) {
+		t.Error("reporter.fencing_tokens is not a table of its own")
+	}
+}
+
+func separateSchemas(t *testing.T, d database) {
+	if sharesTokens(t, d.openStore(t, d.fresh(t)).guard, d.openStore(t, d.fresh(t)).guard) {
+		t.Error("the schemas share their tokens")
+	}
+}
+
+// The statements are those of CHANGELOG.md.
+func mergedTables(t *testing.T, d database) {
+	dsn := newDatabase(t, d, "worker")
+	web, worker := d.openStore(t, dsn), d.openStore(t, dsn+" user=worker")
+	if sharesTokens(t, worker.guard, web.guard) { // the worker starts first, and so gets a table of its own
+		t.Fatal("there is only one table")
+	}
+	ctx := t.Context()
+	err := errors.Join(web.guard.Check(ctx, "stock", 34), worker.guard.Check(ctx, "stock", 33), worker.guard.Check(ctx, "mail", 34))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantTablesIn(t, web.db, "public", "worker")
+	mustExec(t, web.db, `
+		BEGIN;
+		INSERT INTO public.fencing_tokens AS seen (name, token) SELECT name, token FROM worker.fencing_tokens
+		ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token);
+		GRANT SELECT, INSERT, UPDATE ON public.fencing_tokens TO worker;
+		DROP TABLE worker.fencing_tokens;
+		COMMIT;
+	`)
+	for _, s := range []store{worker, web} {
+		if err := s.guard.EnsureSchema(ctx); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"report", "stock", "mail"} {
+			if err := s.guard.Check(ctx, name, 33); !errors.Is(err, fencing.ErrStale) {
+				t.Errorf("%s: got %v, want ErrStale", name, err)
+			}
+		}
+	}
+	wantTablesIn(t, web.db, "public")
+}
+
+func wantTablesIn(t *testing.T, db *sql.DB, schemas ...string) {
+	t.Helper()
+	got := queryStrings(t, db, `SELECT schemaname FROM pg_tables WHERE tablename = 'fencing_tokens';`)
+	if slices.Sort(got); !slices.Equal(got, schemas) {
+		t.Errorf("got tables in %q, want in %q", got, schemas)
+	}
+}

@@ -12,11 +12,12 @@ import (
 )
 
 // Packages are tested in parallel, and a killed server must get its port back, so each process reserves a block of
-// ports by listening on the first one. The blocks lie below the ephemeral range. The cluster bus uses port+10,000.
+// ports by listening on the first one. The blocks lie below the ephemeral range.
 const (
 	firstPort = 10_000
 	lastPort  = 20_000
 	blockSize = 500
+	busOffset = 10_000 // from the port of a cluster node to that of its bus
 )
 
 var ports struct {
@@ -39,13 +40,27 @@ func FreePort(tb testing.TB) string {
 	}
 	for range blockSize {
 		ports.next = ports.next%(blockSize-1) + 1
-		if l := tryListen(ports.first + ports.next); l != nil {
-			_ = l.Close()
-			return strconv.Itoa(ports.first + ports.next)
+		if port := ports.first + ports.next; isFree(port) && isFree(port+busOffset) {
+			return strconv.Itoa(port)
 		}
 	}
 	tb.Fatal("all ports of this process are taken: start fewer servers")
 	return ""
+}
+
+// isFree reports whether a server can listen on port.
+func isFree(port int) bool {
+	l := tryListen(port)
+	if l == nil {
+		return false
+	}
+	_ = l.Close()
+	// If another goroutine has forked meanwhile, its child keeps the listener open until it calls exec.
+	conn, err := net.Dial("tcp", l.Addr().String())
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err != nil
 }
 
 // tryListen returns nil if the port is in use.

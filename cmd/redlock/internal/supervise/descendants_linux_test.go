@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redquorum/locks/cmd/redlock/internal/clitest"
+	"github.com/redquorum/locks/cmd/redlock/internal/supervise"
 	"github.com/redquorum/locks/internal/testsupport/redistest"
 )
 
@@ -14,6 +15,7 @@ import (
 func TestRun_StopsOtherProcessGroups(t *testing.T) {
 	t.Parallel()
 	nodes := redistest.URLs(redistest.Start(t, 1))
+	variables := []string{supervise.KillTimeoutVariable + "=30s"} // on a busy machine, a killed step may need over a second to exit
 	for _, tt := range []struct {
 		name, killAfter, step, then string
 		code                        int
@@ -26,7 +28,7 @@ func TestRun_StopsOtherProcessGroups(t *testing.T) {
 			t.Parallel()
 			ready, _ := clitest.TempPath(t, "ready")
 			script := `timeout 60 sh -c "$1" "$0" & until [ -e "$0" ]; do sleep 0.01; done; ` + tt.then
-			r := clitest.Start(t, nodes, "run", "--kill-after", tt.killAfter, tt.name, "--", "sh", "-c", script,
+			r := clitest.StartWithEnv(t, variables, nodes, "run", "--kill-after", tt.killAfter, tt.name, "--", "sh", "-c", script,
 				ready, tt.step+`; echo $$; : >"$0"; exec sleep 60`, clitest.Program(clitest.RedlockName), nodes[0])
 			r.ExpectText(tt.code, "")
 			if killPrintedPID(r) {

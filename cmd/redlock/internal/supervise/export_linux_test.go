@@ -5,12 +5,18 @@ import (
 	"time"
 )
 
-// BroadcastWindowVariable overrides broadcastWindow when the test binary runs as redlock.
-const BroadcastWindowVariable = "TEST_BROADCAST_WINDOW"
+// These variables override broadcastWindow and killTimeout when the test binary runs as redlock.
+const (
+	BroadcastWindowVariable = "TEST_BROADCAST_WINDOW"
+	KillTimeoutVariable     = "TEST_KILL_TIMEOUT"
+)
 
 func init() {
 	if d, err := time.ParseDuration(os.Getenv(BroadcastWindowVariable)); err == nil {
 		broadcastWindow = d
+	}
+	if d, err := time.ParseDuration(os.Getenv(KillTimeoutVariable)); err == nil {
+		killTimeout = d
 	}
 }
 

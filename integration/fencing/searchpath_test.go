@@ -102,7 +102,8 @@ func mergedTables(t *testing.T, d database) {
 func wantTablesIn(t *testing.T, db *sql.DB, schemas ...string) {
 	t.Helper()
 	got := queryStrings(t, db, `SELECT schemaname FROM pg_tables WHERE tablename = 'fencing_tokens';`)
-	if slices.Sort(got); !slices.Equal(got, schemas) {
+	slices.Sort(got)
+	if !slices.Equal(got, schemas) {
 		t.Errorf("got tables in %q, want in %q", got, schemas)
 	}
 }

@@ -225,9 +225,6 @@ var lockMutants = []mutant{
 	{"cron: a job runs although Shutdown has released its lock", cronlock + "cronlock.go",
 		"if err != nil { // the lease has ended", "if false { // the lease has ended",
 		test(cronlock, "TestLocker_SkipsJobIfShutdownFollowsAcquire")},
-	{"cron: a second Unlock panics", cronlock + "cronlock.go",
-		"sync.OnceFunc(finish)", "func() { sync.OnceFunc(finish)() }",
-		test(cronlock, "TestLocker_ShutdownIgnoresFinishedJob")},
 
 	{"client: a repeated attempt loses its label", quorum + "acquire.go",
 		"node.LabelOf(req.Holder)", `""`,

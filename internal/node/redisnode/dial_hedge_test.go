@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,7 @@ type hungMaster struct {
 
 	hangs         time.Duration // until it is replaced
 	dialTimeout   time.Duration // 0: none
+	err           error         // of a dial that ends; nil: a timeout
 	honorsContext bool
 	usesTLS       bool
 	nodeTimeout   time.Duration // of the client; 0: the default
@@ -62,7 +64,7 @@ func (m *hungMaster) openAt(t *testing.T, addr string) servedNode {
 			ctx = t.Context()
 		}
 		await.Sleep(cmp.Or(m.dialTimeout, 24*time.Hour), ctx.Done(), nil)
-		return nil, os.ErrDeadlineExceeded
+		return nil, cmp.Or(m.err, os.ErrDeadlineExceeded)
 	}}
 	if m.usesTLS {
 		opt.TLSConfig = &tls.Config{InsecureSkipVerify: true}
@@ -84,19 +86,21 @@ func callFor(n servedNode, d time.Duration) bool {
 func TestDial_FollowsFailoverDespiteIgnoredContext(t *testing.T) {
 	const lag = 5 * time.Second // as in the manual
 	for _, dialTimeout := range []time.Duration{0, time.Second, 4 * time.Second, 5 * time.Second, 7 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			m := &hungMaster{hangs: 10 * time.Minute, dialTimeout: dialTimeout}
-			if !callFor(m.openAt(t, FailoverAddr), m.hangs+lag) {
-				t.Errorf("dial timeout %v: no reply after the failover", dialTimeout)
-			}
-			if pause := m.longestPause(); pause > lag {
-				t.Errorf("dial timeout %v: no dial for %v", dialTimeout, pause)
-			}
-		})
+		for _, err := range []error{os.ErrDeadlineExceeded, syscall.EHOSTUNREACH} { // only the latter fails the login
+			synctest.Test(t, func(t *testing.T) {
+				m := &hungMaster{hangs: 10 * time.Minute, dialTimeout: dialTimeout, err: err}
+				if !callFor(m.openAt(t, FailoverAddr), m.hangs+lag) {
+					t.Errorf("%v after %v: no reply after the failover", err, dialTimeout)
+				}
+				if pause := m.longestPause(); pause > lag {
+					t.Errorf("%v after %v: no dial for %v", err, dialTimeout, pause)
+				}
+			})
+		}
 	}
 }
 
-// Long dials must leave room for the short ones. The reference is the worst lag of v1.6.1, which has no long dials.
+// Long dials must leave room for the short ones. The reference is the worst lag without long dials.
 func TestDial_FollowsFastSuccessorPromptly(t *testing.T) {
 	const ms, tolerance = time.Millisecond, 200 * time.Millisecond
 	for timeout, reference := range map[time.Duration]map[bool]time.Duration{ // by node timeout and use of TLS
@@ -136,43 +140,6 @@ func TestDial_FollowsSlowSuccessor(t *testing.T) {
 				})
 			}
 		}
-	}
-}
-
-// Before 9.23, go-redis serializes its searches of the Sentinels, and each waits for a slow DNS lookup, even if it is canceled.
-func TestDial_KeepsQueueOfSlowDialerShort(t *testing.T) {
-	const search, outage, maxQueued = 2 * time.Second, 10 * time.Minute, 2 * (maxDials + 1)
-	for _, timeout := range []time.Duration{50 * time.Millisecond, nodeTimeout, 2 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			var s pipeServer
-			var queued atomic.Int32
-			turn, recovery := make(chan struct{}, 1), time.Now().Add(outage)
-			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-				queued.Add(1)
-				defer queued.Add(-1)
-				turn <- struct{}{}
-				defer func() { <-turn }()
-				if ctx.Err() == nil && time.Now().After(recovery) {
-					return s.dial(ctx, network, addr)
-				}
-				await.Sleep(search, t.Context().Done(), nil)
-				return nil, errNoReply
-			}
-			n := serve(t, new(ServerRegistry).Open("master", &redis.Options{Addr: FailoverAddr, Dialer: dial}, timeout))
-			defer n.Listen(channel, func(string) {}, func(error) {})() // a waiting client has a second dialer
-			var longest int32
-			for time.Now().Before(recovery) {
-				n.Reconnect() // as an operation without a quorum does
-				callFor(n, redialDelay)
-				longest = max(longest, queued.Load())
-			}
-			if longest > maxQueued {
-				t.Errorf("node timeout %v: %d dials were queued, want at most %d", timeout, longest, maxQueued)
-			}
-			if !callFor(n, maxQueued*search+maxDialPause) {
-				t.Errorf("node timeout %v: no reply after the outage", timeout)
-			}
-		})
 	}
 }
 

@@ -1,16 +1,14 @@
 package main
 
 var (
-	hungDialRate    = test(redisnode, "TestDial_LimitsRateOfHungDials")
-	ignoredContext  = test(redisnode, "TestDial_FollowsFailoverDespiteIgnoredContext")
-	slowSuccessor   = test(redisnode, "TestDial_FollowsSlowSuccessor")
-	fastSuccessor   = test(redisnode, "TestDial_FollowsFastSuccessorPromptly")
-	tlsDialTimeout  = test(env, "TestDialTLS_HasDefaultTimeoutOnlyWithoutDeadline")
-	tlsDialError    = test(env, "TestDialTLS_HidesOpErrorOnlyAfterDeadline")
-	failoverOptions = test(env, "TestFailoverOptions")
+	hungDialRate   = test(redisnode, "TestDial_LimitsRateOfHungDials")
+	ignoredContext = test(redisnode, "TestDial_FollowsFailoverDespiteIgnoredContext")
+	slowSuccessor  = test(redisnode, "TestDial_FollowsSlowSuccessor")
+	fastSuccessor  = test(redisnode, "TestDial_FollowsFastSuccessorPromptly")
+	masterTimeout  = test(redisnode, "TestDial_OmitsOnlyTimeoutOfMasterBehindSentinels")
 )
 
-// dialMutants cover dials that hang, queue or ignore their context.
+// dialMutants cover dials that hang, time out or ignore their context.
 var dialMutants = []mutant{
 	{"dial: those that ignore their context block all others", redisnode + "dial_hedge.go",
 		" && time.Now().Before(d.extraDialAt)", "",
@@ -21,9 +19,6 @@ var dialMutants = []mutant{
 	{"dial: an extra one lifts the limit", redisnode + "dial_hedge.go",
 		"d.inflight.Load() >= maxDials", "d.inflight.Load() == maxDials",
 		hungDialRate},
-	{"dial: extra ones outrun the queue of go-redis", redisnode + "dial_hedge.go",
-		"maxDialPause - d.hedgeDelay", "maxDialPause / 2",
-		test(redisnode, "TestDial_KeepsQueueOfSlowDialerShort")},
 	{"dial: the extra one comes late", redisnode + "dial_hedge.go",
 		"maxDialPause - d.hedgeDelay", "maxDialPause + d.hedgeDelay",
 		ignoredContext},
@@ -40,7 +35,7 @@ var dialMutants = []mutant{
 		"max(d.dialTimeout, maxDialPause)", "d.dialTimeout",
 		slowSuccessor},
 	{"dial: long ones delay a fast successor", redisnode + "dial_hedge.go",
-		"dials, lastLongDial = dials+1, time.Now()", "dials++",
+		"lastLongDial = time.Now()", "",
 		fastSuccessor},
 	{"dial: the backoff adds to its timeout", redisnode + "sendqueue_connect.go",
 		"maxDialPause - time.Since(began)", "time.Hour - time.Since(began)",
@@ -50,28 +45,30 @@ var dialMutants = []mutant{
 		"discoveryCtx := ctx; if d.inflight.Load() < maxDials { discoveryCtx = d.allowDiscovery(ctx, deadline) }",
 		ignoredContext},
 
-	{"dial: a Sentinel URL with TLS leaks it", env + "masters.go",
-		"if opt.TLSConfig != nil {", "if false {",
-		test(env, "TestNewClient_CancelsHandshakeWithHungMaster")},
-	{"dial: a Sentinel URL without TLS gets a handshake", env + "masters.go",
-		"if opt.TLSConfig != nil {", "if true {",
-		failoverOptions},
+	{"dial: each tick of a slow lookup leaks a reservation", redisnode + "dial_hedge.go",
+		"!d.resolving.Load() && d.reserveDial()", "d.reserveDial() && !d.resolving.Load()",
+		test(redisnode, "TestDial_ReservesNothingDuringLookup")},
+
+	{"dial: its timeout closes the working connection", redisnode + "dial_hedge.go",
+		" || d.isMasterTimeout(err)", "",
+		test(redisnode, "TestSentinel_KeepsConnectionWhileDialsTimeOut")},
+	{"dial: a dead name server fails the login", redisnode + "dial_hedge.go",
+		" || d.isMasterTimeout(err)", "",
+		test(redisnode, "TestDial_OutlastsDeadNameServer")},
+	{"dial: a refusal keeps a replaced master in use", redisnode + "dial_hedge.go",
+		"os.IsTimeout(err) }", "!os.IsExist(err) }",
+		test(redisnode, "TestSentinel_LeavesOldMasterOnceItHasAnswered")},
+	{"dial: a Sentinel's error passes for the master's timeout", redisnode + "dial_hedge.go",
+		"os.IsTimeout(err) }", "(os.IsTimeout(err) || d.markSentinelError(err) != err) }",
+		masterTimeout},
+	{"dial: a timeout without Sentinels is omitted", redisnode + "dial_hedge.go",
+		"d.addr == FailoverAddr && os.IsTimeout(err)", "os.IsTimeout(err)",
+		masterTimeout},
+
 	{"dial: a hung Sentinel outlasts the node timeout", env + "masters.go",
 		"opt.ReadTimeout = cmp.Or(opt.ReadTimeout, timeout)", "",
-		failoverOptions},
-	{"dial: a slow login drops the working connection", env + "dial.go",
-		"!hasDeadline && timeout == 0", "timeout == 0",
-		tlsDialTimeout},
-	{"dial: a vanished Sentinel blocks the switch to another", env + "dial.go",
-		"d.Timeout = defaultDialTimeout", "",
-		tlsDialTimeout},
-	{"dial: a negative timeout fails it", env + "dial.go",
-		"max(0, timeout)", "timeout",
-		tlsDialTimeout},
-	{"dial: go-redis repeats an expired one", env + "dial.go",
-		"isOpError && hasDeadline", "isOpError && false",
-		tlsDialError},
-	{"dial: a refusal passes for a timeout", env + "dial.go",
-		"!time.Now().Before(deadline)", "!deadline.IsZero()",
-		tlsDialError},
+		test(env, "TestNewClient_LimitsRepliesOfSentinel")},
+	{"dial: a handshake with a hung Sentinel lasts as long as the login", env + "masters.go",
+		"opt := *m.Sentinel", "opt := *m.Sentinel; opt.Dialer = (&tls.Dialer{Config: opt.TLSConfig}).DialContext",
+		test(env, "TestNewClient_LimitsHandshakesWithSentinel")},
 }

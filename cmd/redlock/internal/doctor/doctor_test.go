@@ -168,7 +168,8 @@ func TestDoctor_IgnoresPoolOfPlainURL(t *testing.T) {
 	t.Parallel()
 	huge := "=" + strconv.Itoa(math.MaxInt)
 	master := redistest.Start(t, 1, "--appendonly", "yes")[0]
-	wantHealthy(t, "redis://"+master.Addr+"?pool_size=-1&min_idle_conns"+huge+"&max_idle_conns"+huge+"&max_active_conns"+huge)
+	names := []string{"pool_size", "min_idle_conns", "max_idle_conns", "max_active_conns", "pipeline_pool_size", "pipeline_min_idle_conns"}
+	wantHealthy(t, "redis://"+master.Addr+"?"+strings.Join(names, huge+"&")+huge)
 }
 
 func TestDoctor_OffersRestartGuardOnlyWhereItWorks(t *testing.T) {

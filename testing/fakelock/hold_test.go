@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -117,6 +118,48 @@ func TestHold_TakesOverAfterRelease(t *testing.T) {
 			wantHeld(t, l)
 			fake.FreeAll()
 			wantFree(t, l)
+		})
+	}
+}
+
+// forceReleaser is the part of a lock that an operator's tool uses.
+type forceReleaser interface {
+	Inspect(ctx context.Context) (*redlock.Status, error)
+	ForceRelease(ctx context.Context, holder string) error
+}
+
+// forceReleaseAll removes every holder of l, which is one of kinds.
+func forceReleaseAll(t *testing.T, c *redlock.Client, l redlock.Locker) {
+	t.Helper()
+	lock, ok := l.(forceReleaser)
+	if !ok {
+		lock = c.RWMutex("x")
+	}
+	status, err := lock.Inspect(t.Context())
+	locktest.WantErr(t, err, nil)
+	for _, holder := range status.Holders {
+		locktest.WantErr(t, lock.ForceRelease(t.Context(), holder.ID), nil)
+	}
+}
+
+func TestHold_BlocksAgainAfterForceRelease(t *testing.T) {
+	kinds := maps.Clone(kinds) // a group's ForceRelease leaves a tombstone only for its first name
+	kinds["group"] = func(c *redlock.Client) redlock.Locker { return c.Group([]string{"x", "z"}) }
+	for kind, lock := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				fake := fakelock.New(t)
+				l := lock(fake.Client())
+				for range 2 {
+					fake.Hold("x")
+					wantHeld(t, l)
+					forceReleaseAll(t, fake.Client(), l)
+					fake.Hold("y") // restores no holder of x
+					wantFree(t, l)
+				}
+				wantHeld(t, fake.Client().Mutex("y"))
+			})
 		})
 	}
 }

@@ -247,6 +247,30 @@ func TestError_NamesHolderOfContendedLock(t *testing.T) {
 	})
 }
 
+func TestError_KeepsOnlyFirstOfLongNames(t *testing.T) {
+	for _, size := range []int{199, 200, 201, redlock.MaxNameLen} {
+		first := strings.Repeat("a", size)
+		for name, want := range map[string]string{
+			first: first,
+			first + strings.Repeat(","+strings.Repeat("b", size), 999): first + " and 999 more",
+		} {
+			if got := (&redlock.Error{Op: "acquire", Name: name}).Error(); got != `redlock: acquire "`+want+`": ` {
+				t.Errorf("a first name of %d bytes: got %d bytes: %.600s", size, len(got), got)
+			}
+		}
+	}
+}
+
+func TestDowngrade_ErrorIsShortForLargeGroup(t *testing.T) {
+	locktest.Run(t, 1, func(t *testing.T, cl *locktest.Cluster) {
+		c, long := cl.Client(), strings.Repeat("a", redlock.MaxNameLen-1)
+		err := c.RWMutex("a").Downgrade(t.Context(), locktest.Acquire(t, c.Group([]string{long + "1", long + "2", long + "3"})))
+		if err == nil || !strings.Contains(err.Error(), long+"1 and 2 more") {
+			t.Errorf("got %v, want only the first name", err)
+		}
+	})
+}
+
 func TestError_ShortForLargeGroup(t *testing.T) {
 	locktest.SkipIfShort(t)
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

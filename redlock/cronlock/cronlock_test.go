@@ -106,6 +106,25 @@ func TestLocker_ShutdownWaitsForJob(t *testing.T) {
 	}
 }
 
+func TestLocker_ShutdownWaitsForRelease(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		client := cl.Client(bridge.Redlock.WithCallHook(func(_ context.Context, call witness.Call) func(*redlock.Lease, error) {
+			if call.Method == "Release" {
+				time.Sleep(time.Second) // enough for Shutdown to close the client, if it no longer waits
+			}
+			return func(*redlock.Lease, error) {}
+		})).Client
+		lock, err := cronlock.NewLocker[gocronLock](client).Lock(t.Context(), "report")
+		locktest.WantErr(t, err, nil)
+		shutdown := make(chan error, 1)
+		go func() { shutdown <- client.Shutdown(t.Context()) }()
+		synctest.Wait()
+		locktest.WantErr(t, lock.Unlock(t.Context()), nil)
+		locktest.WantErr(t, <-shutdown, nil)
+		cl.WantFree()
+	})
+}
+
 func TestLocker_ShutdownLeavesLockOfLateJobToExpire(t *testing.T) {
 	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 		const ttl = 10 * time.Second

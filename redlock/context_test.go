@@ -2,12 +2,14 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -33,6 +35,23 @@ func TestDeadlock_DetectsSelfWait(t *testing.T) {
 		locktest.WantErr(t, within(a.Semaphore("m", 2), a.Semaphore("m", 2), a.Semaphore("m", 2)), redlock.ErrWouldDeadlock)
 		locktest.WantErr(t, within(a.Semaphore("m", 2), a.Semaphore("m", 2)), nil)
 		locktest.WantErr(t, within(a.Semaphore("m", 2), b.Mutex("m")), nil)
+	})
+}
+
+func TestDeadlock_FindsAnyNameOfGroup(t *testing.T) {
+	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
+		c := cl.Client()
+		locktest.WantErr(t, redlock.Do(t.Context(), c.Group([]string{"f", "b", "d"}), func(ctx context.Context) error {
+			for name, want := range map[string]bool{"a": false, "b": true, "c": false, "d": true, "e": false, "f": true, "g": false} {
+				attempts := len(c.Sent(node.Acquire))
+				err := redlock.Do(ctx, c.Group([]string{"z", name, "0"}), locktest.Noop)
+				asked := len(c.Sent(node.Acquire)) > attempts
+				if errors.Is(err, redlock.ErrWouldDeadlock) != want || asked == want {
+					t.Errorf("%s: got %v; asked the masters: %t", name, err, asked)
+				}
+			}
+			return nil
+		}), nil)
 	})
 }
 

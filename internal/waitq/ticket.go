@@ -77,6 +77,10 @@ func (w *waiter) forgetNumber() {
 	clear(w.numbered)
 }
 
+// moveToHead gives the ticket a number below any that a master draws, so it needs no settling. The heartbeat that follows
+// the refused attempt stores that number, and shows whether the lock is free.
+func (w *waiter) moveToHead() { w.ticket.Number, w.ticket.Settled = 1, true }
+
 // dequeue removes the ticket if masters may have it. It passes the turn, as the next caller may find a quorum sooner.
 func (w *waiter) dequeue() {
 	w.leaveBacklog() // first, so that no heartbeat restores the ticket

@@ -74,7 +74,8 @@ func TestNestedRead_GoesAheadOfWriter(t *testing.T) {
 									t.Errorf("the inner reader has waited for %v", waited)
 								}
 								err := redlock.Do(ctx, reader, locktest.Noop) // a third level
-								if time.Sleep(time.Second); len(written) > 0 {
+								time.Sleep(time.Second)
+								if len(written) > 0 {
 									t.Error("the writer has run beside the readers")
 								}
 								return err

@@ -185,17 +185,13 @@ func URLs(servers []*Server) []string {
 // Keys returns the server's keys that match the pattern.
 func (s *Server) Keys(pattern string) []string {
 	s.tb.Helper()
-	var keys []string
 	ctx := context.Background()
-	for it := s.DB.Scan(ctx, 0, pattern, 1000).Iterator(); ; {
-		if !it.Next(ctx) {
-			if err := it.Err(); err != nil {
-				s.tb.Fatalf("SCAN on %s: %v", s.Addr, err)
-			}
-			return keys
-		}
-		keys = append(keys, it.Val())
+	it := s.DB.Scan(ctx, 0, pattern, 1000).Iterator()
+	keys := slices.Collect(it.Vals(ctx))
+	if err := it.Err(); err != nil {
+		s.tb.Fatalf("SCAN on %s: %v", s.Addr, err)
 	}
+	return keys
 }
 
 // Calls returns how often the server has run a command.

@@ -81,9 +81,9 @@ func otherNamespaces(ctx context.Context, config *cli.Config, m env.Master) (fou
 		if err != nil || conn.Select(ctx, db).Err() != nil {
 			continue
 		}
-		for keys := conn.Scan(ctx, 0, node.RecordPattern, 1000).Iterator(); keys.Next(ctx); {
-			prefix, ok := node.ParseRecordKey(keys.Val())
-			if ok && (db != m.DB() || keys.Val() != node.RecordKey(config.Prefix)) {
+		for key := range conn.Scan(ctx, 0, node.RecordPattern, 1000).Iterator().Vals(ctx) {
+			prefix, ok := node.ParseRecordKey(key)
+			if ok && (db != m.DB() || key != node.RecordKey(config.Prefix)) {
 				found = append(found, fmt.Sprintf("%s in database %d", describePrefix(prefix), db))
 			}
 		}

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/node"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 )
@@ -187,6 +189,37 @@ func TestForceRelease_RemovesInspectedHolder(t *testing.T) {
 		}
 		cl.WantFree()
 	})
+}
+
+// The operator reaches only the first master. The second merely loses the lock, so an extension restores it there.
+func TestForceRelease_PreventsRepair(t *testing.T) {
+	for kind, newLock := range locktest.AllKinds() {
+		locktest.Run(t, 5, func(t *testing.T, cl *locktest.Cluster) {
+			c, operator := cl.Client(), cl.Client()
+			inspectorOf := func(c *locktest.Client) inspector {
+				if lock, ok := newLock(c.Client).(inspector); ok {
+					return lock
+				}
+				return c.RWMutex("a")
+			}
+			l := locktest.Acquire(t, newLock(c.Client))
+			synctest.Wait()
+			for _, link := range operator.Links[1:] {
+				link.Inject(locktest.Only(node.Release, locktest.Disconnect))
+			}
+			locktest.WantErr(t, inspectorOf(operator).ForceRelease(t.Context(), l.Holder()), redlock.ErrNoQuorum)
+			for _, key := range cl.Nodes[1].Keys() {
+				if !locktest.IsRestartKey(key) {
+					cl.Nodes[1].Evict(key)
+				}
+			}
+			locktest.WantErr(t, l.Extend(t.Context(), ttl), nil)
+			synctest.Wait()
+			if masters := inspect(t, inspectorOf(c)).Nodes; len(masters[0].Holders) != 0 || len(masters[1].Holders) != 1 {
+				t.Errorf("%s: the masters have %v and %v, want the lock only on the second", kind, masters[0].Holders, masters[1].Holders)
+			}
+		})
+	}
 }
 
 // The ID may come from a lease, from REDLOCK_HOLDER, or from a master, where the label follows it.

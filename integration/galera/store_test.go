@@ -3,12 +3,10 @@
 package galera_test
 
 import (
-	"context"
 	"crypto/rand"
 	"database/sql"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/redquorum/locks/fencing"
@@ -60,23 +58,6 @@ func newStores(t *testing.T, first, second *server, hasTrigger bool) (a, b store
 	b.catchUp(t)
 	must(t, b.guard.EnsureSchema(t.Context()))
 	return a, b
-}
-
-// oldGuard returns a guard that has been told that its server is single, so it sends the statements of v1.4.4.
-func (s store) oldGuard(t *testing.T) *fencing.SQLGuard {
-	t.Helper()
-	guard := fencing.NewSQLGuard(s.db, fencing.MySQL)
-	tx, err := s.db.BeginTx(t.Context(), nil)
-	must(t, err)
-	query := func(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-		if strings.HasPrefix(query, "SHOW GLOBAL") {
-			query = "SHOW GLOBAL VARIABLES WHERE false"
-		}
-		return tx.QueryContext(ctx, query, args...)
-	}
-	must(t, fencing.CheckTxQuery(t.Context(), guard, query, "unused", oldToken))
-	must(t, tx.Rollback())
-	return guard
 }
 
 // catchUp waits until s has applied all commits of the cluster.

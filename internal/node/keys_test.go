@@ -24,6 +24,14 @@ func TestKeys_Layout(t *testing.T) {
 	}
 }
 
+// Processes of different releases must find each other's tombstones.
+func TestKeys_KeepFormatOfTombstone(t *testing.T) {
+	k, err := node.NewKeys("lock", "a")
+	if got, want := string(k.AppendTombstone(nil, "holder")), "{lock:a}:redlock:gone:holder"; err != nil || got != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
 func TestEntry_FindsTombstone(t *testing.T) {
 	const holder = "id job {5}: a b"
 	for _, prefix := range []string{"lock", "", "{app}:locks"} {

@@ -23,14 +23,7 @@ var primitives = []struct {
 	locks []string // the lock held during each call of work
 	run   func(ctx context.Context, client *redlock.Client, work workFunc) error
 }{
-	{"lease", []string{"import"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
-		lease, err := client.Mutex("import", redlock.WithAutoExtend(true)).Acquire(ctx)
-		if err != nil {
-			return err
-		}
-		err = work(lease.Context())                 // canceled if the lease is lost
-		return errors.Join(err, lease.Release(ctx)) // can fail after finished work
-	}},
+	{"lease", []string{"import"}, runImport},
 	{"mutex", []string{"invoice:42"}, func(ctx context.Context, client *redlock.Client, work workFunc) error {
 		invoice := client.Mutex("invoice:42", redlock.WithWait(5*time.Second))
 		return redlock.Do(ctx, invoice, work)
@@ -85,6 +78,41 @@ func TestPrimitives_RunUnderLock(t *testing.T) {
 			})
 		})
 	}
+}
+
+// runImport is the example for Acquire.
+func runImport(ctx context.Context, client *redlock.Client, work func(context.Context) error) (err error) {
+	lease, err := client.Mutex("import", redlock.WithAutoExtend(true)).Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lease.Release(ctx)) }()
+	return work(lease.Context())
+}
+
+func TestAcquire_ExampleReleasesAfterPanic(t *testing.T) {
+	eachClient(t, func(t *testing.T, fake *fakelock.Fake) {
+		defer func() {
+			if recover() == nil {
+				t.Error("the panic was lost")
+			}
+			locktest.WantTry(t, fake.Client().Mutex("import"), nil)
+		}()
+		_ = runImport(t.Context(), fake.Client(), func(context.Context) error { panic("a bug") })
+	})
+}
+
+func TestAcquire_ExampleOutlastsCallerAndReportsLoss(t *testing.T) {
+	eachClient(t, func(t *testing.T, fake *fakelock.Fake) {
+		ctx, cancel := context.WithCancel(t.Context())
+		err := runImport(ctx, fake.Client(), func(ctx context.Context) error {
+			cancel()
+			locktest.WantErr(t, ctx.Err(), nil)
+			fake.Lose("import")
+			return nil
+		})
+		locktest.WantErr(t, err, redlock.ErrLeaseLost)
+	})
 }
 
 func TestDo_ReleaseCancelsFunction(t *testing.T) {

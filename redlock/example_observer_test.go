@@ -68,6 +68,7 @@ func ExampleMutex_Inspect() {
 	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = lease.Release(ctx) }()
 	status, err := client.Mutex("report").Inspect(ctx)
 	if err != nil {
 		panic(err)
@@ -75,7 +76,6 @@ func ExampleMutex_Inspect() {
 	for _, holder := range status.Holders {
 		fmt.Println(status.Name, "is held:", holder.Nodes >= 2)
 	}
-	_ = lease.Release(ctx)
 	// Prints: report is held: true
 }
 
@@ -111,11 +111,11 @@ func ExampleError() {
 	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = held.Release(ctx) }()
 	_, err = client.Mutex("report").TryAcquire(ctx)
 	if failure, ok := errors.AsType[*redlock.Error](err); ok {
 		fmt.Println(failure.Op, failure.Name, len(failure.Votes))
 	}
-	_ = held.Release(ctx)
 	// Prints: acquire report 3
 }
 
@@ -127,9 +127,11 @@ func ExampleClient_List() {
 	defer client.Close()
 	ctx := context.Background()
 
-	if _, err := client.Group([]string{"order:1", "order:2", "invoice:7"}).Acquire(ctx); err != nil {
+	lease, err := client.Group([]string{"order:1", "order:2", "invoice:7"}).Acquire(ctx)
+	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = lease.Release(ctx) }()
 
 	locks, err := client.List(ctx, "order:*")
 	if err != nil {

@@ -75,7 +75,8 @@ func ExampleSemaphore_Resume() {
 	if err != nil {
 		panic(err)
 	}
-	handle, err := lease.Detach(ctx) // store it with the job
+	defer func() { _ = lease.Release(ctx) }() // does nothing once the lease is detached
+	handle, err := lease.Detach(ctx)          // store it with the job
 	if err != nil {
 		panic(err)
 	}
@@ -109,11 +110,12 @@ func ExampleRWMutex() {
 	if err != nil {
 		panic(err)
 	}
-	_, err = catalog.Reader().TryAcquire(ctx)
+	defer func() { _ = reader.Release(ctx) }()
+	another, err := catalog.Reader().TryAcquire(ctx)
 	fmt.Println("another reader:", err)
+	defer func() { _ = another.Release(ctx) }()
 	_, err = catalog.Writer().TryAcquire(ctx)
 	fmt.Println("a writer:", errors.Is(err, redlock.ErrHeld))
-	_ = reader.Release(ctx)
 	// Prints:
 	// another reader: <nil>
 	// a writer: true
@@ -146,9 +148,11 @@ func ExampleWithLockLabel() {
 	defer client.Close()
 	ctx := context.Background()
 
-	if _, err := client.Mutex("doc:1", redlock.WithLockLabel("user 17")).Acquire(ctx); err != nil {
+	lease, err := client.Mutex("doc:1", redlock.WithLockLabel("user 17")).Acquire(ctx)
+	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = lease.Release(ctx) }()
 	doc := client.Mutex("doc:1", redlock.WithLockLabel("user 42"))
 	if _, err := doc.TryAcquire(ctx); errors.Is(err, redlock.ErrHeld) { // its text has the label too
 		if status, err := doc.Inspect(ctx); err == nil && len(status.Holders) > 0 {
@@ -171,6 +175,7 @@ func ExampleMutex_Watch() {
 	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = lease.Release(ctx) }()
 	for leader, err := range client.Mutex("coordinator").Watch(ctx) { // on a follower
 		switch {
 		case err != nil:

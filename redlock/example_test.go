@@ -193,6 +193,7 @@ func ExampleLease() {
 	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = lease.Release(ctx) }() // harmless after an earlier release
 	fmt.Println("valid for about", lease.Validity().Round(time.Minute))
 	if err := lease.Extend(ctx, 5*time.Minute); err != nil {
 		panic(err)
@@ -223,10 +224,11 @@ func ExampleWithFence() {
 		panic(err)
 	}
 	_ = late.Release(ctx) // or it expires while the process is paused
-	_, err = mutex.Acquire(ctx)
+	next, err := mutex.Acquire(ctx)
 	if err != nil {
 		panic(err)
 	}
+	defer func() { _ = next.Release(ctx) }()
 	err = guard.Check(ctx, "stock", late.Token())
 	fmt.Println("late write rejected:", errors.Is(err, fencing.ErrStale))
 	// Prints:

@@ -27,9 +27,10 @@ func (c *Client) Mutex(name string, opts ...Option) *Mutex {
 // through outages, but not after a permanent error, such as a majority of the masters rejecting the password. The
 // check of [WithFence] may briefly outlast WithWait.
 //
-// On success a majority has granted the lock, and the caller must call [Lease.Release]. ctx bounds only the wait, not
-// the lease. Unlike in [Do], the lease is not extended unless [WithAutoExtend] is set. Only an extension adds the masters
-// that did not grant the lock, so until then a lease on a bare majority is lost with any one of its masters.
+// On success a majority has granted the lock, and the caller must call [Lease.Release], usually with defer. ctx bounds only
+// the wait, not the lease or its context. Unlike in [Do], the lease is not extended unless [WithAutoExtend] is set. Only an
+// extension adds the masters that did not grant the lock, so until then a lease on a bare majority is lost with any one of
+// its masters.
 //
 // On failure the lease is nil and partial grants are rolled back. The error matches what ended the wait (the context's
 // error, [ErrWaitExpired], [ErrAttemptsExhausted] or [ErrClosed]) and the outcome of the last attempt, if any

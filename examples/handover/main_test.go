@@ -84,6 +84,15 @@ func TestHandover_FinishesEachJobOnce(t *testing.T) {
 			f.deliver(a, errBroken)
 			f.deliver(a, nil)
 		}, []string{"a"}},
+		{"panics", func(f *fixture) {
+			a := f.submit("a", nil)
+			f.during = func() error { panic(errBroken) }
+			defer func() {
+				_ = recover() // as a queue does before it delivers the job again
+				f.deliver(a, nil)
+			}()
+			f.deliver(a, nil)
+		}, []string{"a"}},
 		{"held by another job", func(f *fixture) {
 			a := f.submit("a", nil)
 			time.Sleep(2 * time.Minute)

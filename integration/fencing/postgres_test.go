@@ -25,6 +25,8 @@ func TestPostgreSQL(t *testing.T) {
 		"a role with its own schema uses the shared table":       roleWithSchema,
 		"a schema outside the search path is ignored":            separateSchemas,
 		"a second table can be merged":                           mergedTables,
+		"the tables of confined roles can be merged":             mergedTablesOfConfinedRoles,
+		"a tenant can get a table of its own":                    tableOfTenant,
 		"the last piece is sold once":                            lastPiece,
 		"a role's timeout ends a frozen transaction":             roleTimeout,
 		"stripes: a stale transfer is rejected":                  staleTransfer,

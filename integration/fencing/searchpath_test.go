@@ -65,7 +65,18 @@ func separateSchemas(t *testing.T, d database) {
 	}
 }
 
-// The statements are those of CHANGELOG.md.
+// mergeSQL is the step of CHANGELOG.md that merges the table of the role worker into the shared one.
+const mergeSQL = `
+	BEGIN;
+	CREATE TABLE IF NOT EXISTS public.fencing_tokens (name text PRIMARY KEY, token bigint NOT NULL);
+	INSERT INTO public.fencing_tokens AS seen (name, token) SELECT name, token FROM worker.fencing_tokens
+	ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token);
+	GRANT USAGE ON SCHEMA public TO worker;
+	GRANT SELECT, INSERT, UPDATE ON public.fencing_tokens TO worker;
+	DROP TABLE worker.fencing_tokens;
+	COMMIT;
+`
+
 func mergedTables(t *testing.T, d database) {
 	dsn := newDatabase(t, d, "worker")
 	web, worker := d.openStore(t, dsn), d.openStore(t, dsn+" user=worker")
@@ -78,25 +89,83 @@ func mergedTables(t *testing.T, d database) {
 		t.Fatal(err)
 	}
 	wantTablesIn(t, web.db, "public", "worker")
-	mustExec(t, web.db, `
-		BEGIN;
-		INSERT INTO public.fencing_tokens AS seen (name, token) SELECT name, token FROM worker.fencing_tokens
-		ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token);
-		GRANT SELECT, INSERT, UPDATE ON public.fencing_tokens TO worker;
-		DROP TABLE worker.fencing_tokens;
-		COMMIT;
-	`)
+	mustExec(t, web.db, mergeSQL)
 	for _, s := range []store{worker, web} {
-		if err := s.guard.EnsureSchema(ctx); err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range []string{"report", "stock", "mail"} {
-			if err := s.guard.Check(ctx, name, 33); !errors.Is(err, fencing.ErrStale) {
-				t.Errorf("%s: got %v, want ErrStale", name, err)
-			}
-		}
+		wantStale(t, s.guard.WithTable("public.fencing_tokens"), "report", "stock", "mail")
 	}
 	wantTablesIn(t, web.db, "public")
+}
+
+// Neither role may use the schema public, which has no table.
+func mergedTablesOfConfinedRoles(t *testing.T, d database) {
+	dsn, roles := newDatabase(t, d, "mailer"), []string{"mailer", "packer"}
+	admin := open(t, d.driver, dsn)
+	mustExec(t, admin, "CREATE ROLE packer LOGIN; CREATE SCHEMA AUTHORIZATION packer; REVOKE ALL ON SCHEMA public FROM PUBLIC")
+	guardOf := func(role string) *fencing.SQLGuard {
+		return d.openStore(t, dsn+" user="+role+" search_path="+role).guard
+	}
+	for _, role := range roles {
+		guard := guardOf(role)
+		if err := errors.Join(guard.EnsureSchema(t.Context()), guard.Check(t.Context(), role, 34)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantTablesIn(t, admin, roles...)
+	for _, role := range roles {
+		mustExec(t, admin, strings.ReplaceAll(mergeSQL, "worker", role))
+	}
+	for _, role := range roles {
+		wantStale(t, guardOf(role).WithTable("public.fencing_tokens"), roles...)
+	}
+	wantTablesIn(t, admin, "public")
+}
+
+// tenantSQL is the step of CHANGELOG.md that gives a schema its own table, with the rows of the shared one.
+const tenantSQL = `
+	CREATE TABLE IF NOT EXISTS "acme-corp".fencing_tokens (name text PRIMARY KEY, token bigint NOT NULL);
+	GRANT SELECT, INSERT, UPDATE ON "acme-corp".fencing_tokens TO acme;
+	-- Only if the schema has already used the table in public, and while its services are stopped:
+	INSERT INTO "acme-corp".fencing_tokens AS seen (name, token) SELECT name, token FROM public.fencing_tokens
+	ON CONFLICT (name) DO UPDATE SET token = greatest(seen.token, excluded.token);
+`
+
+func tableOfTenant(t *testing.T, d database) {
+	dsn := newDatabase(t, d, "acme")
+	tenantDSN := dsn + ` user=acme search_path='"acme-corp",public'`
+	admin, tenant := d.openStore(t, dsn), d.openStore(t, tenantDSN)
+	if err := admin.guard.EnsureSchema(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	mustExec(t, admin.db, `CREATE SCHEMA "acme-corp" AUTHORIZATION acme; GRANT SELECT, INSERT, UPDATE ON fencing_tokens TO acme`)
+	if !sharesTokens(t, tenant.guard, admin.guard) {
+		t.Fatal("the tenant has a table of its own already")
+	}
+	if err := tenant.guard.WithTable("acme-corp.fencing_tokens").EnsureSchema(t.Context()); !errors.Is(err, fencing.ErrInvalid) {
+		t.Errorf("WithTable: got %v, want ErrInvalid", err)
+	}
+	mustExec(t, admin.db, tenantSQL)
+	tenant = d.openStore(t, tenantDSN) // a restart, as the prepared statements of open connections keep their table
+	if err := admin.guard.Check(t.Context(), "stock", 34); err != nil {
+		t.Fatal(err)
+	}
+	wantStale(t, tenant.guard, "report")
+	if err := tenant.guard.Check(t.Context(), "stock", 33); err != nil {
+		t.Errorf("the tenant still uses the table in public: %v", err)
+	}
+	wantTablesIn(t, admin.db, "acme-corp", "public")
+}
+
+// wantStale calls EnsureSchema, as a process does at startup, and checks that the names reject the token 33.
+func wantStale(t *testing.T, guard *fencing.SQLGuard, names ...string) {
+	t.Helper()
+	if err := guard.EnsureSchema(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		if err := guard.Check(t.Context(), name, 33); !errors.Is(err, fencing.ErrStale) {
+			t.Errorf("%s: got %v, want ErrStale", name, err)
+		}
+	}
 }
 
 func wantTablesIn(t *testing.T, db *sql.DB, schemas ...string) {

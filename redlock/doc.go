@@ -40,8 +40,8 @@
 //
 // # Concurrency
 //
-// Clients, locks and leases are safe for concurrent use. Locks are not reentrant (see [ErrWouldDeadlock]),
-// except that the readers of an [RWMutex] can nest.
+// Clients, locks and leases are safe for concurrent use. Locks are not reentrant (see [ErrWouldDeadlock]), except that the
+// readers of an [RWMutex] can nest.
 //
 // A lease retains the values of the context it was acquired with, so do not pass one that a web framework recycles. In
 // gin, pass c.Request.Context() rather than the *gin.Context; that also ends the wait when the request is canceled.

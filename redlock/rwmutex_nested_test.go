@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"sync"
 	"testing"
 	"time"
 
@@ -136,12 +135,13 @@ func TestNestedRead_OtherReadersStayBehindWriter(t *testing.T) {
 		locktest.Release(t, released)
 		written := queueWriter(t, cl)
 		for name, ctx := range map[string]context.Context{
-			"no lease":                 t.Context(),
-			"WithoutLease":             redlock.WithoutLease(outer.Context()),
-			"a released lease":         context.WithoutCancel(released.Context()),
-			"another client's lease":   ofOtherClient.Context(),
-			"a reader of another lock": locktest.Acquire(t, c.RWMutex("b").Reader()).Context(),
-			"a mutex of the same name": locktest.Acquire(t, c.Mutex("a")).Context(),
+			"no lease":                  t.Context(),
+			"WithoutLease":              redlock.WithoutLease(outer.Context()),
+			"a released lease":          context.WithoutCancel(released.Context()),
+			"another client's lease":    ofOtherClient.Context(),
+			"a reader of another lock":  locktest.Acquire(t, c.RWMutex("b").Reader()).Context(),
+			"a mutex of the same name":  locktest.Acquire(t, c.Mutex("a")).Context(),
+			"a permit of the same name": locktest.Acquire(t, c.Semaphore("a", 2)).Context(),
 		} {
 			t.Log(name)
 			locktest.WantErr(t, redlock.Do(ctx, reader, locktest.Noop), redlock.ErrWaitExpired)
@@ -156,84 +156,26 @@ func TestNestedRead_OtherReadersStayBehindWriter(t *testing.T) {
 	})
 }
 
-// A read lease gives no priority among the waiters for a mutex of the same name.
+// A read lease gives no priority among the waiters for another kind of lock with the same name.
 func TestNestedRead_IsOnlyForReaders(t *testing.T) {
-	locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-		c := cl.Client()
-		mutex := c.Mutex("a", redlock.WithFair(true))
-		holder, read := locktest.Acquire(t, mutex), locktest.Acquire(t, c.RWMutex("a").Reader())
-		served := make(chan int, 2)
-		for i, ctx := range []context.Context{t.Context(), read.Context()} {
-			go func() { _ = redlock.Do(ctx, mutex, func(context.Context) error { served <- i; return nil }) }()
-			time.Sleep(100 * ms)
-		}
-		locktest.Release(t, holder)
-		if first, second := <-served, <-served; first != 0 {
-			t.Errorf("served in the order %d, %d", first, second)
-		}
-	})
-}
-
-// A job has inherited a read lease, which has since ended. Only its own lease is left to admit the calls that it makes.
-func TestNestedRead_NestedLeaseCountsOnlyForItsFunction(t *testing.T) {
-	for name, nesting := range nestings {
-		t.Run(name, func(t *testing.T) {
+	for _, kind := range locktest.FairKinds {
+		t.Run(kind, func(t *testing.T) {
 			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
 				c := cl.Client()
-				reader := c.RWMutex("a", limitedWait).Reader()
-				outer := locktest.Acquire(t, reader)
-				written := queueWriter(t, cl)
-				err := redlock.Do(context.WithoutCancel(outer.Context()), reader, func(ctx context.Context) error {
-					locktest.Release(t, outer)
-					return nesting.call(ctx, c, func(ctx context.Context) error { return redlock.Do(ctx, reader, locktest.Noop) })
-				})
-				var want error
-				if nesting.isDetached {
-					want = redlock.ErrWaitExpired
+				lock, read := locktest.ExclusiveKinds[kind](c.Client), locktest.Acquire(t, c.RWMutex("a").Reader())
+				holder := read
+				if kind != "writer" {
+					holder = locktest.Acquire(t, lock)
 				}
-				locktest.WantErr(t, err, want)
-				locktest.WantErr(t, <-written, nil)
-			})
-		})
-	}
-}
-
-// In each chain, a reader releases its lease only after its successor has asked for one.
-func TestNestedRead_ChainStarvesNoWriter(t *testing.T) {
-	const hold = 200 * ms
-	// A link holds the lock, calls next halfway, and releases the lock.
-	type link = func(ctx context.Context, reader redlock.Locker, next func(context.Context))
-	underDo := func(ctx context.Context, reader redlock.Locker, next func(context.Context)) {
-		_ = redlock.Do(ctx, reader, func(ctx context.Context) error {
-			time.Sleep(hold / 2)
-			next(context.WithoutCancel(ctx))
-			time.Sleep(hold / 2)
-			return nil
-		})
-	}
-	handOverHand := func(ctx context.Context, reader redlock.Locker, next func(context.Context)) {
-		if lease, err := reader.Acquire(ctx); err == nil {
-			time.Sleep(hold / 2)
-			next(lease.Context())
-			time.Sleep(hold / 2)
-			_ = lease.Release(ctx)
-		}
-	}
-	for name, run := range map[string]link{"detached": underDo, "hand over hand": handOverHand} {
-		t.Run(name, func(t *testing.T) {
-			locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {
-				c := cl.Client()
-				var links sync.WaitGroup
-				var next func(context.Context)
-				next = func(ctx context.Context) { links.Go(func() { run(ctx, c.RWMutex("a").Reader(), next) }) }
-				next(t.Context())
-				time.Sleep(10 * ms)
-				writer := cl.Client().RWMutex("a", redlock.WithWait(2*hold)).Writer()
-				if err := redlock.Do(t.Context(), writer, locktest.Noop); err != nil {
-					t.Errorf("more than one successor has overtaken the writer: %v", err)
+				served := make(chan int, 2)
+				for i, ctx := range []context.Context{t.Context(), context.WithoutCancel(read.Context())} {
+					go func() { _ = redlock.Do(ctx, lock, func(context.Context) error { served <- i; return nil }) }()
+					time.Sleep(100 * ms)
 				}
-				_ = c.Close()
-				links.Wait()
+				locktest.Release(t, holder)
+				if first, second := <-served, <-served; first != 0 {
+					t.Errorf("served in the order %d, %d", first, second)
+				}
 			})
 		})
 	}

@@ -4,7 +4,8 @@ var (
 	nestedReader = test(redlock, "TestNestedRead_GoesAheadOfWriter")
 	otherReaders = test(redlock, "TestNestedRead_OtherReadersStayBehindWriter")
 	readerChain  = test(redlock, "TestNestedRead_ChainStarvesNoWriter")
-	nestedLease  = test(redlock, "TestNestedRead_NestedLeaseCountsOnlyForItsFunction")
+	readerInJob  = test(redlock, "TestNestedRead_InJobIsLimitedOnlyAfterFourOvertakes")
+	onlyReaders  = test(redlock, "TestNestedRead_IsOnlyForReaders")
 )
 
 // nestingMutants cover locks that are requested inside others.
@@ -26,7 +27,13 @@ var nestingMutants = []mutant{
 		test(redlock, "TestNestedRead_AcceptsDowngradedLease")},
 	{"nested reader: another primitive goes ahead too", redlock + "rwmutex.go",
 		"ls.primitive != node.Reader", "false",
-		test(redlock, "TestNestedRead_IsOnlyForReaders")},
+		onlyReaders},
+	{"nested reader: a writer goes ahead too", redlock + "rwmutex.go",
+		"ls.primitive != node.Reader", "ls.primitive != node.Reader && ls.primitive != node.Writer",
+		onlyReaders},
+	{"nested reader: a permit goes ahead too", redlock + "rwmutex.go",
+		"ls.primitive != node.Reader", "ls.primitive != node.Reader && ls.primitive != node.Semaphore",
+		onlyReaders},
 	{"nested reader: another client's lease counts", redlock + "rwmutex.go",
 		"l.client == ls.client && ", "",
 		otherReaders},
@@ -35,6 +42,9 @@ var nestingMutants = []mutant{
 		otherReaders},
 	{"nested reader: a mutex counts", redlock + "rwmutex.go",
 		"l.claim.Primitive() == node.Reader && l.Validity()", "l.Validity()",
+		otherReaders},
+	{"nested reader: a permit counts", redlock + "rwmutex.go",
+		"l.claim.Primitive() == node.Reader && l.Validity()", "l.claim.Primitive() != node.Mutex && l.Validity()",
 		otherReaders},
 	{"nested reader: an ended lease counts", redlock + "rwmutex.go",
 		" && l.Validity() > 0", "",
@@ -45,9 +55,24 @@ var nestingMutants = []mutant{
 	{"nested reader: a hand-over-hand chain starves a writer", redlock + "rwmutex.go",
 		`inFunction && s.goroutine != ""`, "true",
 		readerChain},
+	{"nested reader: a chain through a mutex's lease starves a writer", redlock + "rwmutex.go",
+		`inFunction && s.goroutine != ""`, `s.goroutine != ""`,
+		readerChain},
+	{"nested reader: overtakes do not add up", redlock + "acquire.go",
+		"outer.overtakes+1", "1",
+		readerChain},
 	{"nested reader: its lease does not count for its function", redlock + "rwmutex.go",
 		"inFunction := true", "inFunction := false",
-		nestedLease},
+		readerInJob},
+	{"nested reader: it deadlocks in a job that has overtaken a writer", redlock + "rwmutex.go",
+		"l.overtakes < freeOvertakes", "l.overtakes == 0",
+		readerInJob},
+	{"nested reader: it deadlocks in a job that has overtaken nobody", redlock + "lease.go",
+		"if c.waiting {", "if true {",
+		readerInJob},
+	{"nested reader: each level adds an overtake", redlock + "rwmutex.go",
+		"outer != nil && outer.overtakes <= l.overtakes", "outer != nil",
+		test(redlock, "TestNestedRead_SurvivesLossOfOutermostLease")},
 
 	{"nested group: the check for deadlocks compares all pairs", redlock + "lockspec.go",
 		"_, found := slices.BinarySearch(ls.names, name)", "found := slices.Contains(ls.names, name)",

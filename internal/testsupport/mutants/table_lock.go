@@ -2,6 +2,19 @@ package main
 
 // lockMutants break the locking protocol and the life cycle of leases and clients.
 var lockMutants = []mutant{
+	{"EOF: a master's closed connection ends the caller's input", redlock + "errors.go",
+		"withoutEOF(v.Err)", "v.Err",
+		test(redlock, "TestError_HidesEOFOfMaster")},
+	{"EOF: so does one that closes within a reply", redlock + "errors.go",
+		"without(without(err, io.EOF), io.ErrUnexpectedEOF)", "without(err, io.EOF)",
+		test(redlock, "TestError_HidesEOFOfMaster")},
+	{"EOF: a guard's closed connection ends the caller's input", redlock + "fence.go",
+		"withoutEOF(unrelated(e.err))", "unrelated(e.err)",
+		test(redlock, "TestError_HidesEOFOfGuard")},
+	{"EOF: a lost lease hides the function's own", redlock + "work.go",
+		"without(returned, context.Canceled)", "withoutEOF(without(returned, context.Canceled))",
+		test(redlock, "TestDo_MatchesEOFOnlyIfFunctionReturnsIt")},
+
 	{"validity: the drift allowance is added", "internal/drift/drift.go",
 		"ttl - elapsed - Allowance", "ttl - elapsed + Allowance",
 		schedules(100)},

@@ -8,7 +8,7 @@ import "slices"
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(
 	lockMutants, contextMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants,
-	commandMutants, reclaimMutants, settingMutants, downloadMutants, dialMutants, nestingMutants,
+	commandMutants, reclaimMutants, settingMutants, downloadMutants, uploadMutants, dialMutants, nestingMutants,
 )
 
 // Directories, relative to the module root.

@@ -1,0 +1,25 @@
+package main
+
+var (
+	spooledUpload    = test(httplock, "TestForm_ServerDeletesTemporaryFile")
+	unchangedRequest = test(httplock, "TestForm_RequestIsUnchangedWithoutNewUpload")
+)
+
+// uploadMutants cover the forms that a handler parses under httplock.
+var uploadMutants = []mutant{
+	{"upload: its temporary file leaks", httplock + "httplock.go",
+		"defer copyUpload(r, locked)", "",
+		spooledUpload},
+	{"upload: its temporary file leaks after a panic", httplock + "httplock.go",
+		"defer copyUpload(r, locked)", "defer func() { if recover() == nil { copyUpload(r, locked) } }()",
+		spooledUpload},
+	{"upload: a retry finds no values", httplock + "httplock.go",
+		"r.Form, r.PostForm = locked.Form, locked.PostForm", "",
+		test(httplock, "TestForm_SurvivesRetry")},
+	{"upload: a request without files is changed", httplock + "httplock.go",
+		" && len(form.File) > 0", "",
+		unchangedRequest},
+	{"upload: a request that has its form is changed", httplock + "httplock.go",
+		" && form != r.MultipartForm", "",
+		unchangedRequest},
+}

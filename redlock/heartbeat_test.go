@@ -142,7 +142,7 @@ func runScripted(t *testing.T, addr string, f func(t *testing.T, s *scriptedServ
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := new(scriptedServer)
-		noLookup := &maintnotifications.Config{Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone}
+		noLookup := &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 		rdb := redis.NewClient(&redis.Options{Addr: addr, Dialer: s.dial, MaintNotificationsConfig: noLookup})
 		c, err := redlock.New([]*redis.Client{rdb}, append([]redlock.ClientOption{new(locktest.Log).Option()}, opts...)...)
 		locktest.WantErr(t, err, nil)

@@ -6,6 +6,7 @@ var (
 	slowSuccessor  = test(redisnode, "TestDial_FollowsSlowSuccessor")
 	fastSuccessor  = test(redisnode, "TestDial_FollowsFastSuccessorPromptly")
 	masterTimeout  = test(redisnode, "TestDial_OmitsOnlyTimeoutOfMasterBehindSentinels")
+	replyLimit     = test(env, "TestNewClient_LimitsReplies")
 )
 
 // dialMutants cover dials that hang, time out or ignore their context.
@@ -66,8 +67,17 @@ var dialMutants = []mutant{
 		masterTimeout},
 
 	{"dial: a hung Sentinel outlasts the node timeout", env + "masters.go",
-		"opt.ReadTimeout = cmp.Or(opt.ReadTimeout, timeout)", "",
-		test(env, "TestNewClient_LimitsRepliesOfSentinel")},
+		"opt.ReadTimeout = readTimeout(opt.ReadTimeout, timeout)", "",
+		replyLimit},
+	{"dial: a Sentinel's URL can disable the read timeout", env + "masters.go",
+		"opt.ReadTimeout = readTimeout(", "opt.ReadTimeout = cmp.Or(",
+		replyLimit},
+	{"dial: a cluster's URL can disable the read timeout", env + "masters.go",
+		"opt.ContextTimeoutEnabled = readTimeout(", "opt.ContextTimeoutEnabled = cmp.Or(",
+		replyLimit},
+	{"dial: a disabled read timeout is shorter than the node timeout", env + "masters.go",
+		"max(generous, nodeTimeout)", "generous",
+		replyLimit},
 	{"dial: a handshake with a hung Sentinel lasts as long as the login", env + "masters.go",
 		"opt := *m.Sentinel", "opt := *m.Sentinel; opt.Dialer = (&tls.Dialer{Config: opt.TLSConfig}).DialContext",
 		test(env, "TestNewClient_LimitsHandshakesWithSentinel")},

@@ -23,8 +23,8 @@ func (c *clientConn) isUnfinishedRedirect(err error, destination string) bool {
 // destination returns the address of c's shard if the slot map still sends the buffered commands there, and otherwise "".
 // It does not wait for I/O, as there is a map, but a stale one can start a reload.
 func (c *clientConn) destination(ctx context.Context) string {
-	// If the map is empty, as that of a removed server is, go-redis returns a random server. Only repetition reveals that:
-	// with n known servers, all lookups return c's shard by chance once in n⁸ calls.
+	// For a slot that the map omits, go-redis returns a random master. Only repetition reveals that: with n masters, all
+	// lookups return c's shard by chance once in n⁸ calls.
 	const lookups = 8
 	const firstKey = 3 // after EVAL, the script and the number of keys
 	cluster, ok := c.node.client.(clusterClient)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redquorum/locks/internal/node"
+	"github.com/redquorum/locks/internal/testsupport/nodetest"
 )
 
 func TestOpenCluster_KeepsReadTimeout(t *testing.T) {
@@ -114,6 +116,22 @@ func TestOpenCluster_RedialsAddressThatHasMoved(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The user has the manual's permissions, and the server is still loading its data.
+func TestOpenCluster_ReportsErrorOfClusterSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Hour) }) // for the goroutines of go-redis
+		f := &fakeCluster{conns: map[string]int{}, clusterReplies: map[string]string{
+			"shards": "-NOPERM this user has no permissions to run the 'cluster|shards' command",
+			"slots":  "-LOADING Redis is loading the dataset in memory",
+		}}
+		opt := f.options()
+		opt.ClusterSlots, opt.Addrs = nil, []string{oldShard}
+		if v := nodetest.Ask(serve(t, dedicated(opt)), op(node.Acquire, "x", "a")); !redis.IsLoadingError(v.Err) || v.Permanent {
+			t.Errorf("got %+v, want a temporary LOADING", v)
+		}
+	})
 }
 
 func TestOpenCluster_ClosesItsClient(t *testing.T) {

@@ -2,7 +2,6 @@ package redisnode
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -295,16 +294,12 @@ func TestRouter_UnfinishedRedirectIsTemporary(t *testing.T) {
 }
 
 // A call that was queued for the new shard can still go to the old one, whose redirect then names the call's own shard.
-// That happens if the map is reloaded from a server that is out of date, or from a removed one, whose map is empty.
+// That happens if the new map is out of date, omits the slot, or is empty, as that of a removed server is.
 func TestRouter_UnfinishedRedirectIsTemporaryAfterMapChanges(t *testing.T) {
-	for name, owner := range map[string]string{"outdated": oldShard, "empty": ""} {
+	for name, owner := range map[string]string{"outdated": oldShard, "incomplete": noOwner, "empty": ""} {
 		var breaker circuitBreaker
 		open := func(opt *redis.ClusterOptions) *Node {
-			// If the map is empty, go-redis picks any of the n servers that it knows, and destination is misled once in n⁸
-			// calls. With only two servers, this test would fail by chance.
-			for port := range 16 {
-				opt.Addrs = append(opt.Addrs, fmt.Sprint("192.0.2.3:", 1+port))
-			}
+			opt.FailingTimeoutSeconds = -1 // or go-redis would stop picking the new shard once it has failed
 			opt.NewClient = func(shard *redis.Options) *redis.Client {
 				if shard.Addr == newShard {
 					shard.Limiter = &breaker

@@ -2,6 +2,7 @@ package redisnode
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -22,6 +23,7 @@ import (
 
 const (
 	oldShard, newShard = "192.0.2.1:1", "192.0.2.2:1" // go-redis would rewrite a loopback host
+	noOwner            = "nobody"                     // the map has many masters, but omits the slots in use
 
 	// What a shard does with a script. Only the last two run it.
 	replyMoved    = "-MOVED 1 " + newShard
@@ -46,8 +48,9 @@ type fakeCluster struct {
 	dialDelay      time.Duration
 	loadDelay      time.Duration // of the map
 	ran            []node.Kind
-	loads          int            // of the map
-	conns          map[string]int // that are open, by shard
+	loads          int               // of the map
+	conns          map[string]int    // that are open, by shard
+	clusterReplies map[string]string // by subcommand, if the client has no ClusterSlots function
 }
 
 // A transport returns a node for a cluster.
@@ -126,7 +129,20 @@ func (f *fakeCluster) loadSlots(context.Context) ([]redis.ClusterSlot, error) {
 	if f.owner == "" {
 		return nil, nil
 	}
+	if f.owner == noOwner {
+		return incompleteMap(), nil
+	}
 	return []redis.ClusterSlot{{End: hashSlots - 1, Nodes: []redis.ClusterNode{{Addr: f.owner}}}}, nil
+}
+
+// incompleteMap gives one slot each to the new shard and many others. For the remaining slots, go-redis picks one of these
+// n masters, which misleads destination once in n⁸ calls.
+func incompleteMap() []redis.ClusterSlot {
+	slots := []redis.ClusterSlot{{Nodes: []redis.ClusterNode{{Addr: newShard}}}}
+	for i := 1; i < 16; i++ {
+		slots = append(slots, redis.ClusterSlot{Start: i, End: i, Nodes: []redis.ClusterNode{{Addr: fmt.Sprint("192.0.2.3:", i)}}})
+	}
+	return slots
 }
 
 func (f *fakeCluster) dial(ctx context.Context, _, shard string) (net.Conn, error) {
@@ -176,6 +192,8 @@ func (f *fakeCluster) execute(shard string, words []string) string {
 		return "+PONG"
 	case name == "command":
 		return "*0"
+	case name == "cluster" && f.clusterReplies != nil:
+		return f.clusterReplies[words[1]]
 	case !strings.HasPrefix(name, "eval"):
 		return "-ERR unknown command"
 	}

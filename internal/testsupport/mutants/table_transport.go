@@ -2,6 +2,13 @@ package main
 
 // transportMutants break pipelining, reconnection and batching.
 var transportMutants = []mutant{
+	{"slot map: a replaced server makes a healthy one look failed", redisnode + "cluster_open.go",
+		"cmd.(*redis.ClusterShardsCmd); ok", "cmd.(*redis.ClusterShardsCmd); ok && false",
+		test(redlock, "TestCluster_IgnoresReplacedServer")},
+	{"slot map: the error of CLUSTER SLOTS is hidden", redisnode + "cluster_open.go",
+		"return h.server.ClusterSlots(ctx).Err()", "return nil",
+		test(redisnode, "TestOpenCluster_ReportsErrorOfClusterSlots")},
+
 	{"pipeline: a full send queue rejects releases", redisnode + "sendqueue.go",
 		"c.Op.Kind != node.Release && ", "",
 		test(redisnode, "TestSendQueue_IsBounded")},

@@ -16,7 +16,7 @@ type ReportJob struct{}
 
 func (ReportJob) Run() { fmt.Println("writing the report") }
 
-// The job runs on one host, even if the hosts' clocks differ by up to 30 seconds.
+// The job runs on one host, even if the hosts' clocks differ by up to 30 seconds. Each job needs a lock name of its own.
 func ExampleSkipIfHeld() {
 	client, err := redlock.OpenEnv()
 	if err != nil {

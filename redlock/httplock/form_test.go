@@ -69,7 +69,8 @@ func TestForm_ServerDeletesTemporaryFile(t *testing.T) {
 				paths := make(chan string, 1)
 				handler := underLock(t, func(_ http.ResponseWriter, r *http.Request) {
 					path, err := spool(r)
-					if paths <- path; err != nil {
+					paths <- path
+					if err != nil {
 						t.Error(err)
 					}
 					if panics {
@@ -121,7 +122,8 @@ func TestForm_SurvivesRetry(t *testing.T) {
 		r := newFormRequest(t, contentType, body)
 		for attempt := 1; attempt <= 2; attempt++ {
 			amount, r.Body = "", io.NopCloser(bytes.NewReader(body))
-			if handler.ServeHTTP(httptest.NewRecorder(), r); amount != "42" {
+			handler.ServeHTTP(httptest.NewRecorder(), r)
+			if amount != "42" {
 				t.Errorf("%s, attempt %d: the amount is %q", name, attempt, amount)
 			}
 		}
@@ -141,7 +143,8 @@ func TestForm_RequestIsUnchangedWithoutNewUpload(t *testing.T) {
 	parsed := newFormRequest(t, contentType, body)
 	locktest.WantErr(t, parsed.ParseMultipartForm(1<<10), nil)
 	for name, r := range map[string]*http.Request{"without a file": withoutFile, "already parsed": parsed} {
-		if handler.ServeHTTP(httptest.NewRecorder(), r); r.Form.Has("handled") {
+		handler.ServeHTTP(httptest.NewRecorder(), r)
+		if r.Form.Has("handled") {
 			t.Errorf("%s: the request has the handler's form", name)
 		}
 	}

@@ -77,7 +77,7 @@ var fencingMutants = []mutant{
 		", strings.HasPrefix(errorCode(err), integrityViolation)", "",
 		test(fencing, "TestSQLGuard_TxReportsFailedCommit")},
 	{"commit: that of WithFence passes for the caller's", redlock + "fence.go",
-		"without(unrelated(e.err), fencing.ErrCommitUnknown)", "unrelated(e.err)",
+		"without(withoutEOF(unrelated(e.err)), fencing.ErrCommitUnknown)", "withoutEOF(unrelated(e.err))",
 		test(fencing, "TestWithFence_HidesUnknownCommitOfCheck")},
 	{"eval: a stale token runs the script", redisguard + "eval.go",
 		"if highest ~= token then", "if false then",

@@ -56,6 +56,25 @@ func TestError_HidesEOFOfMaster(t *testing.T) {
 	})
 }
 
+func TestError_HidesEOFOfMinority(t *testing.T) {
+	eachEOF(t, func(t *testing.T, eof error) {
+		locktest.RunMainKinds(t, 3, func(t *testing.T, cl *locktest.Cluster, newLock locktest.Factory) {
+			locktest.Acquire(t, newLock(cl.Client().Client))
+			c := cl.Client()
+			c.Inject(locktest.Latency(ms)) // so that the failure precedes the decision
+			c.Links[0].Inject(locktest.Reply(node.Failed(eof, false)))
+			lock := newLock(c.Client, redlock.WithWait(time.Second))
+			_, tryErr := lock.TryAcquire(t.Context())
+			for _, err := range []error{tryErr, redlock.Do(t.Context(), lock, locktest.Noop)} {
+				locktest.WantErr(t, err, redlock.ErrHeld, locktest.Not(redlock.ErrNoQuorum, eof))
+				if e, ok := errors.AsType[*redlock.Error](err); !ok || !errors.Is(e.Votes[0].Err, eof) {
+					t.Errorf("the votes of %v lack the master's error", err)
+				}
+			}
+		})
+	})
+}
+
 func TestError_HidesEOFOfGuard(t *testing.T) {
 	eachEOF(t, func(t *testing.T, eof error) {
 		locktest.Run(t, 3, func(t *testing.T, cl *locktest.Cluster) {

@@ -120,6 +120,11 @@ func TestNestedRead_ChainStarvesNoWriter(t *testing.T) {
 		"through a mutex's lease": {func(ctx context.Context, reader, mutex redlock.Locker, f work) error {
 			return redlock.Do(ctx, reader, func(ctx context.Context) error { return afterAcquire(ctx, mutex, f) })
 		}, 4},
+		"under a mutex of its own": {func(ctx context.Context, reader, mutex redlock.Locker, f work) error {
+			return redlock.Do(ctx, mutex, func(ctx context.Context) error {
+				return redlock.Do(ctx, reader, func(ctx context.Context) error { return f(context.WithoutCancel(ctx)) })
+			})
+		}, 4},
 		"without the lease, as advised": {func(ctx context.Context, reader, _ redlock.Locker, f work) error {
 			return redlock.Do(ctx, reader, func(ctx context.Context) error { return f(redlock.WithoutLease(context.WithoutCancel(ctx))) })
 		}, 0},

@@ -56,7 +56,13 @@ func spool(r *http.Request) (path string, err error) {
 		return "", err
 	}
 	defer file.Close()
-	if onDisk, ok := file.(*os.File); ok {
+	var source io.ReaderAt = file
+	if section, ok := file.(interface {
+		Outer() (io.ReaderAt, int64, int64)
+	}); ok { // several uploads share one file
+		source, _, _ = section.Outer()
+	}
+	if onDisk, ok := source.(*os.File); ok {
 		return onDisk.Name(), nil
 	}
 	return "", errors.New("the upload is in memory")
@@ -64,8 +70,15 @@ func spool(r *http.Request) (path string, err error) {
 
 func TestForm_ServerDeletesTemporaryFile(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
-		for _, panics := range []bool{false, true} {
-			t.Run(fmt.Sprint("HTTP/2 ", http2, ", panic ", panics), func(t *testing.T) {
+		for _, tt := range []struct {
+			files  []string
+			panics bool
+		}{
+			{files: []string{"scan"}},
+			{files: []string{"scan"}, panics: true},
+			{files: []string{"cover", "scan"}},
+		} {
+			t.Run(fmt.Sprintf("HTTP/2 %t, %+v", http2, tt), func(t *testing.T) {
 				paths := make(chan string, 1)
 				handler := underLock(t, func(_ http.ResponseWriter, r *http.Request) {
 					path, err := spool(r)
@@ -73,7 +86,7 @@ func TestForm_ServerDeletesTemporaryFile(t *testing.T) {
 					if err != nil {
 						t.Error(err)
 					}
-					if panics {
+					if tt.panics {
 						panic("in the handler")
 					}
 				})
@@ -85,7 +98,7 @@ func TestForm_ServerDeletesTemporaryFile(t *testing.T) {
 				server.StartTLS()
 				defer server.Close()
 
-				contentType, body := newForm(t, "scan")
+				contentType, body := newForm(t, tt.files...)
 				resp, err := server.Client().Post(server.URL, contentType, bytes.NewReader(body))
 				locktest.WantErr(t, err, nil)
 				resp.Body.Close()

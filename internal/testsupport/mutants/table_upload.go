@@ -3,9 +3,10 @@ package main
 var (
 	spooledUpload    = test(httplock, "TestForm_ServerDeletesTemporaryFile")
 	unchangedRequest = test(httplock, "TestForm_RequestIsUnchangedWithoutNewUpload")
+	canceledUpload   = test(httplock, "TestMiddleware_ClosesHTTP1ConnectionOfCanceledHandler")
 )
 
-// uploadMutants cover the forms that a handler parses under httplock.
+// uploadMutants cover the forms that a handler parses under httplock, and the connection of an interrupted upload.
 var uploadMutants = []mutant{
 	{"upload: its temporary file leaks", httplock + "httplock.go",
 		"defer copyUpload(r, locked)", "",
@@ -25,4 +26,10 @@ var uploadMutants = []mutant{
 	{"upload: a request that has its form is changed", httplock + "httplock.go",
 		" && form != r.MultipartForm", "",
 		unchangedRequest},
+	{"upload: a read deadline cancels later requests", httplock + "response.go",
+		`header.Set("Connection", "close")`, "",
+		canceledUpload},
+	{"upload: a lost lease closes an HTTP/2 connection", httplock + "response.go",
+		"req.ProtoMajor == 1", "true",
+		canceledUpload},
 }

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/testing/fakelock"
 )
@@ -28,6 +30,18 @@ func eachClient(t *testing.T, f func(t *testing.T, fake *fakelock.Fake)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { f(t, fakelock.New(t, options...)) })
+		})
+	}
+}
+
+// eachFleet calls f in a bubble for each client that the README shows. Each call of newProcess returns another such client.
+func eachFleet(t *testing.T, f func(t *testing.T, newProcess func() *redlock.Client)) {
+	t.Helper()
+	for masters, options := range map[int][]redlock.ClientOption{3: nil, 1: readmeOptions} {
+		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
+			locktest.RunWithDefaultMaxTTL(t, masters, func(t *testing.T, cl *locktest.Cluster) {
+				f(t, func() *redlock.Client { return cl.Client(options...).Client })
+			})
 		})
 	}
 }

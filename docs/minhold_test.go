@@ -107,3 +107,16 @@ func TestMinHold_OfJobExampleExceedsItsWait(t *testing.T) {
 		t.Errorf("a host that waits for %s repeats a job whose minimum hold is %s", wait[1], hold[1])
 	}
 }
+
+// Under the context of the wait, the job would be canceled when that times out.
+func TestJobExample_LimitsOnlyItsWait(t *testing.T) {
+	if lacksNestedModules(t) {
+		return
+	}
+	source := readAll(t, "examples/job/main.go")
+	for _, call := range []string{"ready, cancel := context.WithTimeout(ctx, ", "client.WaitReady(ready)", "redlock.TryDo(ctx, "} {
+		if !strings.Contains(source, call) {
+			t.Errorf("the example lacks %q", call)
+		}
+	}
+}

@@ -148,12 +148,12 @@ func untilCanceled(ctx context.Context) error {
 
 // callSteadily calls the recipe in six processes for the given time. They start 10 s apart, so that their waits end at
 // different times, and each calls again a second after its last call has returned.
-func callSteadily(t *testing.T, newProcess func() *redlock.Client, cache store, d time.Duration) {
+func callSteadily(t *testing.T, newProcess func() *locktest.Client, cache store, d time.Duration) {
 	t.Helper()
 	var processes sync.WaitGroup
 	end := time.Now().Add(d)
 	for range 6 {
-		client, flights := newProcess(), new(singleflight.Group)
+		client, flights := newProcess().Client, new(singleflight.Group)
 		processes.Go(func() {
 			for time.Now().Before(end) {
 				_, _ = computeOnce(t.Context(), client, flights, cache, "page")
@@ -174,7 +174,7 @@ func TestRecipe_FillAfterFailureFinishes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachFleet(t, func(t *testing.T, newProcess func() *redlock.Client) {
+			eachFleet(t, func(t *testing.T, newProcess func() *locktest.Client) {
 				cache := &slowCache{firstFill: firstFill}
 				callSteadily(t, newProcess, cache, 6*time.Minute)
 				if _, ok := cache.Get("page"); !ok || cache.fills.Load() != 2 {
@@ -202,15 +202,15 @@ func TestRecipe_TimeoutOfFillStartsAfterWait(t *testing.T) {
 }
 
 func TestRecipe_HungLoaderBlocksOthersForTwoMinutes(t *testing.T) {
-	eachFleet(t, func(t *testing.T, newProcess func() *redlock.Client) {
+	eachFleet(t, func(t *testing.T, newProcess func() *locktest.Client) {
 		hung := emptyCache(func(context.Context) error {
 			<-t.Context().Done() // it ignores its own context
 			return nil
 		})
-		first, began := newProcess(), time.Now()
+		first, began := newProcess().Client, time.Now()
 		go func() { _, _ = computeOnce(t.Context(), first, new(singleflight.Group), hung, "page") }()
 		time.Sleep(90 * time.Second)
-		_, err := computeOnce(t.Context(), newProcess(), new(singleflight.Group), emptyCache(locktest.Noop), "page")
+		_, err := computeOnce(t.Context(), newProcess().Client, new(singleflight.Group), emptyCache(locktest.Noop), "page")
 		if blocked := time.Since(began); err != nil || blocked < 2*time.Minute || blocked > 2*time.Minute+time.Second {
 			t.Errorf("the other process was blocked for %v, with the error %v", blocked, err)
 		}

@@ -35,12 +35,12 @@ func eachClient(t *testing.T, f func(t *testing.T, fake *fakelock.Fake)) {
 }
 
 // eachFleet calls f in a bubble for each client that the README shows. Each call of newProcess returns another such client.
-func eachFleet(t *testing.T, f func(t *testing.T, newProcess func() *redlock.Client)) {
+func eachFleet(t *testing.T, f func(t *testing.T, newProcess func() *locktest.Client)) {
 	t.Helper()
 	for masters, options := range map[int][]redlock.ClientOption{3: nil, 1: readmeOptions} {
 		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
 			locktest.RunWithDefaultMaxTTL(t, masters, func(t *testing.T, cl *locktest.Cluster) {
-				f(t, func() *redlock.Client { return cl.Client(options...).Client })
+				f(t, func() *locktest.Client { return cl.Client(options...) })
 			})
 		})
 	}

@@ -3,7 +3,6 @@ package docs_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -75,22 +74,18 @@ func runNightly(ctx context.Context, client *redlock.Client, work workFunc) erro
 
 // The second host reaches the masters again only after the minimum hold, so it would repeat the job if it waited.
 func TestReadme_CronJobFailsOnHostThatIsCutOff(t *testing.T) {
-	for masters, options := range map[int][]redlock.ClientOption{3: nil, 1: readmeOptions} {
-		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
-			locktest.RunWithDefaultMaxTTL(t, masters, func(t *testing.T, cl *locktest.Cluster) {
-				runs := 0
-				job := func(context.Context) error { runs++; return nil }
-				first, cutOff := cl.Client(options...), cl.Client(options...)
-				cutOff.Inject(locktest.Disconnect)
-				time.AfterFunc(40*time.Second, func() { cutOff.Inject(nil) })
-				locktest.WantErr(t, runNightly(t.Context(), first.Client, job), nil)
-				err := runNightly(t.Context(), cutOff.Client, job)
-				if runs != 1 || !errors.Is(err, redlock.ErrNoQuorum) {
-					t.Errorf("the job ran %d times, and the second host got %v", runs, err)
-				}
-			})
-		})
-	}
+	eachFleet(t, func(t *testing.T, newProcess func() *locktest.Client) {
+		runs := 0
+		job := func(context.Context) error { runs++; return nil }
+		first, cutOff := newProcess(), newProcess()
+		cutOff.Inject(locktest.Disconnect)
+		time.AfterFunc(40*time.Second, func() { cutOff.Inject(nil) })
+		locktest.WantErr(t, runNightly(t.Context(), first.Client, job), nil)
+		err := runNightly(t.Context(), cutOff.Client, job)
+		if runs != 1 || !errors.Is(err, redlock.ErrNoQuorum) {
+			t.Errorf("the job ran %d times, and the second host got %v", runs, err)
+		}
+	})
 }
 
 func TestMinHold_OfJobExampleExceedsItsWait(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/internal/testsupport/webtest"
-	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
 	"github.com/redquorum/locks/testing/fakelock"
 )
@@ -154,15 +152,13 @@ func TestMiddleware_ClosesHTTP1ConnectionOfCanceledHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			eachBody(t, func(t *testing.T, body requestBody, major int) {
 				fake := fakelock.New(t)
-				locked := httplock.Middleware(func(*http.Request) redlock.Locker { return fake.Client().Mutex("report") },
-					append(tt.options, httplock.WithLogger(slog.New(slog.DiscardHandler)))...)
-				handler := locked(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				handler := underReportLock(fake.Client(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					fake.Lose("report")
 					_, _ = io.Copy(io.Discard, r.Body)
 					if err := http.NewResponseController(w).SetReadDeadline(time.Now()); err != nil {
 						t.Error(err)
 					}
-				}))
+				}), tt.options...)
 				status, reused := body.send(t, major, fake, func(w http.ResponseWriter, r *http.Request) {
 					if tt.behindLogger {
 						w = initialOKWriter{unwrappingWriter{w}}

@@ -14,6 +14,7 @@ import (
 	chimiddleware "github.com/go-chi/chi/v5/middleware"
 	"github.com/labstack/echo/v4"
 
+	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/internal/testsupport/webtest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/httplock"
@@ -53,6 +54,36 @@ func TestRouters_RespondOnceAfterLostLease(t *testing.T) {
 			if w.Code != want.status || w.Body.String() != want.body {
 				t.Errorf("%s: %d %q, want %d %q", path, w.Code, w.Body, want.status, want.body)
 			}
+		}
+	})
+}
+
+func TestForGin_OnlyRequestContextCarriesLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := fakelock.New(t)
+		order := fake.Client().Mutex("order", redlock.WithWait(time.Minute))
+		locked := httplock.Middleware(func(*http.Request) redlock.Locker { return order })
+		router := gin.New()
+		router.POST("/", forGin(locked), func(c *gin.Context) {
+			ctx := c.Request.Context()
+			if lease, ok := redlock.FromContext(ctx); !ok || lease.Name() != "order" {
+				t.Error("the request's context does not carry the lease")
+			}
+			locktest.WantErr(t, redlock.Do(ctx, order, locktest.Noop), redlock.ErrWouldDeadlock)
+
+			// If gin changes this default, the advice in the manual and on forGin is out of date.
+			if _, ok := redlock.FromContext(c); ok {
+				t.Error("c carries the lease")
+			}
+			if c.Done() != nil {
+				t.Error("c can be canceled")
+			}
+			c.Status(http.StatusAccepted)
+		})
+		w := httptest.NewRecorder()
+		router.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", http.NoBody))
+		if w.Code != http.StatusAccepted {
+			t.Errorf("status %d, want the handler's 202", w.Code)
 		}
 	})
 }

@@ -28,6 +28,7 @@ var importRules = []struct{ files, except, imports, reason string }{
 	{`internal/quorum/`, testFiles, `/redlock/|/internal/node/.`, "the engine depends on the node interface only"},
 	{`internal/drift/|fencing/\w+\.go`, testFiles, `/`, "this package stands alone"},
 	{`fencing/`, testFiles, `/redlock/|/internal/node/`, "guards work with tokens from any source"},
+	{`redlock/cachelock/`, testFiles, `/internal/`, "it is built on the public API alone"},
 	{``, testFiles + `|cmd/|tracing/`, `go.opentelemetry.io/`, "telemetry is attached through observers"},
 	{``, testFiles, `/testing/`, "it is for tests"},
 	{``, tests, `/(` + testSupport + `)`, "it is for tests"},

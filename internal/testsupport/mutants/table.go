@@ -8,12 +8,13 @@ import "slices"
 // as they change often and would outdate it. docs/design/model.md names a mutant for each rule of the models.
 var mutants = slices.Concat(
 	lockMutants, contextMutants, restartMutants, waitMutants, overloadMutants, transportMutants, fencingMutants,
-	commandMutants, reclaimMutants, settingMutants, downloadMutants, uploadMutants, dialMutants, nestingMutants,
+	commandMutants, reclaimMutants, settingMutants, downloadMutants, uploadMutants, dialMutants, nestingMutants, cacheMutants,
 )
 
 // Directories, relative to the module root.
 const (
 	admission  = "internal/admission/"
+	cachelock  = "redlock/cachelock/"
 	cronlock   = "redlock/cronlock/"
 	doctor     = "cmd/redlock/internal/doctor/"
 	env        = "internal/env/"

@@ -22,6 +22,7 @@ func TestExecute_ParsesCommandLine(t *testing.T) {
 		{args: "version", stdout: "redlock "},
 		{args: "--version", stdout: "redlock "},
 		{args: "run --help", stdout: "redlock run --wait 0"},
+		{args: "run --help", stdout: "1m when redlock gets TERM (default 5s)"},
 		{args: "completion bash", stdout: "complete"},
 		{args: "__complete run --", stdout: "--max-hold"},
 		{args: "__complete run --ttl", stdout: "--ttl"},

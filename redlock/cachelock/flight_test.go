@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redquorum/locks/fencing"
+	"github.com/redquorum/locks/internal/testsupport/fencingtest"
 	"github.com/redquorum/locks/internal/testsupport/locktest"
 	"github.com/redquorum/locks/redlock"
 	"github.com/redquorum/locks/redlock/cachelock"
@@ -68,18 +69,16 @@ func TestFlight_EndsWithoutCallersInOutage(t *testing.T) {
 	})
 }
 
-// slowGuard stalls each acquire for its duration after the masters have granted the lock. It ignores cancellation.
-type slowGuard time.Duration
-
-func (g slowGuard) Check(context.Context, string, fencing.Token) error {
-	time.Sleep(time.Duration(g))
+// withSlowFence stalls each acquire after the masters have granted the lock, and ignores its cancellation.
+var withSlowFence = redlock.WithFence(fencingtest.GuardFunc(func(context.Context, string, fencing.Token) error {
+	time.Sleep(2 * abandonDelay)
 	return nil
-}
+}))
 
 func TestFlight_AbandonedAsItGetsLockFillsNothing(t *testing.T) {
 	withFake(t, func(t *testing.T, fake *fakelock.Fake) {
 		c := new(cache)
-		wantError(t, c.loader(fake, redlock.WithFence(slowGuard(2*abandonDelay))), time.Millisecond, context.DeadlineExceeded)
+		wantError(t, c.loader(fake, withSlowFence), time.Millisecond, context.DeadlineExceeded)
 		time.Sleep(2 * abandonDelay)
 		c.wantFills(t, 0)
 		if calls := fake.Calls(); len(calls) != 2 || calls[0].Err != nil || calls[1].Method != "Release" {
@@ -91,7 +90,7 @@ func TestFlight_AbandonedAsItGetsLockFillsNothing(t *testing.T) {
 func TestFlight_AbandonedKeyLoadsAgain(t *testing.T) {
 	withFake(t, func(t *testing.T, fake *fakelock.Fake) {
 		c := new(cache)
-		l := c.loader(fake, redlock.WithFence(slowGuard(2*abandonDelay)))
+		l := c.loader(fake, withSlowFence)
 		wantError(t, l, time.Millisecond, context.DeadlineExceeded)
 		time.Sleep(abandonDelay + time.Millisecond) // the flight is abandoned, but its goroutine still runs
 		wantText(t, l)

@@ -87,6 +87,28 @@ func TestSignals_DeliveredOnceUnderSystemd(t *testing.T) {
 	}
 }
 
+// A SIGTERM that systemd sends to every process is not forwarded, but still gives leftover processes more time.
+func TestSignals_BroadcastLetsStepStop(t *testing.T) {
+	t.Parallel()
+	ready, isReady := clitest.TempPath(t, "ready")
+	saved, isSaved := clitest.TempPath(t, "saved")
+	// The step outlives the script by more than the default of --kill-after.
+	step := "trap '' TERM; touch " + isReady + "; while kill -0 $$ 2>/dev/null; do sleep 0.02; done; sleep 6; touch " + isSaved
+	env := []string{"INVOCATION_ID=1", supervise.BroadcastWindowVariable + "=3s"}
+	r := clitest.StartWithEnv(t, env, redistest.URLs(redistest.Start(t, 1)), "run", "job", "--", "sh", "-c", "("+step+") & wait")
+	redistest.Eventually(t, "the step runs", clitest.Exists(ready))
+	awaitSignalProbe(r, 0)
+	others := children(t, r.Cmd.Process.Pid)
+	_ = r.Cmd.Process.Signal(syscall.SIGTERM)
+	for _, pid := range others {
+		_ = syscall.Kill(pid, syscall.SIGTERM)
+	}
+	r.Expect(supervise.ExitSignal+int(syscall.SIGTERM), 0, "")
+	if !clitest.Exists(saved)() {
+		t.Error("the step was killed")
+	}
+}
+
 // awaitSignalProbe returns the PID of the signal probe once it differs from last.
 func awaitSignalProbe(r *clitest.Process, last int) (probe int) {
 	r.T.Helper()

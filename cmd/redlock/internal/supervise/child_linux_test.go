@@ -109,6 +109,38 @@ func TestSignals_BroadcastLetsStepStop(t *testing.T) {
 	}
 }
 
+// A script can answer a broadcast SIGTERM before redlock notices it. Only a signal after signalLag makes the run fail.
+func TestSignals_BroadcastReachesScriptFirst(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		lag         string
+		code, lines int
+	}{"within the lag": {"1m", 0, 0}, "after the lag": {"0s", cli.ExitLeaseLost, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			alone, isAlone := clitest.TempPath(t, "alone")
+			noticed, isNoticed := clitest.TempPath(t, "noticed")
+			saved, isSaved := clitest.TempPath(t, "saved")
+			// The step signals the script, and stops once redlock has noticed its own signal.
+			step := "trap '' TERM; kill $$; while kill -0 $$ 2>/dev/null; do sleep 0.02; done; sleep 1; touch " + isAlone +
+				"; until [ -e " + isNoticed + " ]; do sleep 0.02; done; touch " + isSaved
+			script := "trap 'exit 0' TERM; (" + step + ") & wait"
+			env := []string{"INVOCATION_ID=1", supervise.BroadcastWindowVariable + "=3s", supervise.SignalLagVariable + "=" + tt.lag}
+			r := clitest.StartWithEnv(t, env, redistest.URLs(redistest.Start(t, 1)), "run", "job", "--", "sh", "-c", script)
+			redistest.Eventually(t, "the script has exited", clitest.Exists(alone))
+			probe := awaitSignalProbe(r, 0)
+			_ = syscall.Kill(probe, syscall.SIGTERM)
+			_ = r.Cmd.Process.Signal(syscall.SIGTERM)
+			awaitSignalProbe(r, probe)
+			clitest.WriteFile(t, noticed, "", 0o600)
+			r.Expect(tt.code, tt.lines, "")
+			if !clitest.Exists(saved)() {
+				t.Error("the step was killed")
+			}
+		})
+	}
+}
+
 // awaitSignalProbe returns the PID of the signal probe once it differs from last.
 func awaitSignalProbe(r *clitest.Process, last int) (probe int) {
 	r.T.Helper()

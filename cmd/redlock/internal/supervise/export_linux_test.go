@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// These variables override broadcastWindow and killTimeout when the test binary runs as redlock.
+// These variables override broadcastWindow, killTimeout and signalLag when the test binary runs as redlock.
 const (
 	BroadcastWindowVariable = "TEST_BROADCAST_WINDOW"
 	KillTimeoutVariable     = "TEST_KILL_TIMEOUT"
+	SignalLagVariable       = "TEST_SIGNAL_LAG"
 )
 
 func init() {
@@ -17,6 +18,9 @@ func init() {
 	}
 	if d, err := time.ParseDuration(os.Getenv(KillTimeoutVariable)); err == nil {
 		killTimeout = d
+	}
+	if d, err := time.ParseDuration(os.Getenv(SignalLagVariable)); err == nil {
+		signalLag = d
 	}
 }
 
